@@ -83,6 +83,8 @@ pub use processor::{
     Context, FixedKeyContext, FixedKeyProcessor, FixedKeyRecord, Processor, Punctuation, PunctuationId, PunctuationType,
 };
 pub use record::{Header, InputRecord, OutputRecord, Record, RecordMetadata, TargetPartition};
+#[doc(hidden)]
+pub use state::CloseTimes;
 pub use store::{StateStore, StoreBuilder, ValueAndTimestamp};
 pub use task::Task;
 pub use task_id::TaskId;

@@ -34,11 +34,21 @@ pub(crate) struct TaskState {
     pub(crate) dropped_records: u64,
     /// See [`Topology::emit_all_closed`](crate::Topology::emit_all_closed).
     pub(crate) emits_all_closed: bool,
-    /// For each store of windows that are emitted when they close, up to which time they were.
+    /// The [`CloseTimes`] of the stores of windows that are emitted when they close, by their names in a commit.
     pub(crate) emitted_ms: BTreeMap<String, i64>,
     pub(crate) time: EventTime,
     /// Whether an earlier instance of the task has processed records.
     pub(crate) has_resumed: bool,
+}
+
+/// Which windows of a store have been emitted on closing.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct CloseTimes {
+    /// The windows that end before this time have been emitted.
+    pub emitted_ms: Option<i64>,
+    /// Windows that start, and sessions that end, up to this time may have been emitted before `emitted_ms` was lost.
+    pub uncertain_ms: Option<i64>,
 }
 
 /// Where the record came from that is processed, and its bytes, for the dead letter queue.

@@ -15,7 +15,7 @@ use crate::event_time::{EventTime, UNLIMITED};
 use crate::global::GlobalStores;
 use crate::inputs::Inputs;
 use crate::processor::{Punctuation, PunctuationType};
-use crate::state::{CurrentRecord, TaskNode, TaskState};
+use crate::state::{CloseTimes, CurrentRecord, TaskNode, TaskState};
 use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec, Unsent};
 use crate::topology::{AnySource, Node, NodeKind, ReadError, Topics, changelog_name};
 use crate::{BoxError, InputRecord, OutputRecord, TaskId, Topology};
@@ -24,6 +24,8 @@ pub(crate) use queue::Progress;
 /// Follows the name of a node in the processor metadata. Names of stores, which Kafka Streams has there, contain no
 /// slash.
 const OBSERVED: &str = "/observed";
+/// Follows the name of a store in the processor metadata, for [`CloseTimes::uncertain_ms`].
+const UNCERTAIN: &str = "/uncertain";
 
 /// The processors and stores of one partition.
 ///
@@ -150,6 +152,7 @@ impl Task {
     /// When a processor cannot start.
     pub fn start(&mut self, wall_clock_ms: i64) -> Result<(), StreamsError> {
         self.state.wall_clock_ms = wall_clock_ms;
+        self.note_lost_close_times();
         for index in 0..self.state.nodes.len() {
             let Some(mut processor) = self.state.nodes.get_mut(index).and_then(|node| node.processor.take()) else {
                 continue;
@@ -480,9 +483,24 @@ impl Task {
         })
     }
 
-    /// The time up to which the closed windows of a store have been emitted.
-    pub(crate) fn emitted_ms(&self, store: &StateStore) -> Option<i64> {
-        self.state.emitted_ms.get(store.name()).copied()
+    /// Which windows of a store have been emitted.
+    pub(crate) fn close_times(&self, store: &StateStore) -> CloseTimes {
+        let time = |suffix: &str| self.state.emitted_ms.get(&format!("{}{suffix}", store.name())).copied();
+        CloseTimes { emitted_ms: time(""), uncertain_ms: time(UNCERTAIN) }
+    }
+
+    /// Records the latest window of each store that was restored without the times of its processor. Those are
+    /// committed with the offsets, so they are lost when the offsets expire or are reset.
+    fn note_lost_close_times(&mut self) {
+        let TaskState { nodes, stores, emitted_ms, .. } = &mut self.state;
+        if nodes.iter().any(|node| node.observed_ms >= 0) {
+            return;
+        }
+        for store in stores.iter().filter(|store| store.spec.kind.has_final_results()) {
+            if store.segments.observed_ms >= 0 && !emitted_ms.contains_key(store.name()) {
+                emitted_ms.insert(format!("{}{UNCERTAIN}", store.name()), store.segments.observed_ms);
+            }
+        }
     }
 
     /// Applies a record of a store's changelog, before [`start`](Self::start).

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_streams::{BoxError, StateStore, Window, Windowed};
+use ottla_streams::{BoxError, CloseTimes, StateStore, Window, Windowed};
 
 use super::row::{Key, Row};
 
@@ -73,12 +73,16 @@ impl View {
         &self.store
     }
 
-    /// Whether a row of the store belongs to the table, once the windows up to `emitted_ms` have been emitted.
-    pub(crate) fn is_visible(&self, row: &ViewRow, emitted_ms: Option<i64>) -> bool {
-        let Some(window) = row.window.filter(|_| self.is_final) else { return true };
+    /// Whether a row of the store belongs to the table. `None` if the query no longer knows whether it has emitted it.
+    pub(crate) fn is_visible(&self, row: &ViewRow, times: CloseTimes) -> Option<bool> {
+        let Some(window) = row.window.filter(|_| self.is_final) else { return Some(true) };
         // A session includes its end, and a time window does not.
-        emitted_ms
-            .is_some_and(|time_ms| window.end_ms < time_ms || window.end_ms == time_ms && self.form != Form::Sessions)
+        let (last_ms, stored_ms) = match self.form {
+            Form::Sessions => (window.end_ms, window.end_ms),
+            _ => (window.end_ms.saturating_sub(1), window.start_ms),
+        };
+        let is_emitted = times.emitted_ms > Some(last_ms);
+        (is_emitted || times.uncertain_ms < Some(stored_ms)).then_some(is_emitted)
     }
 
     /// Reads the rows of some keys, or all rows. `keep` is called with each until it returns false.

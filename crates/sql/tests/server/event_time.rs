@@ -128,28 +128,45 @@ fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         sql.execute(STREAM).await;
-        write(&cluster, &[(0, 1), (0, 2), (0, DAY), (1, DAY)]).await;
-        sql.execute(&format!("CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY} EMIT FINAL;")).await;
-        let (lookup, closed) = ("SELECT WINDOWSTART, n FROM t WHERE g = 1;", [json!([0, 2])]);
-        sql.has(lookup, &closed).await;
+        write(&cluster, &[(0, DAY), (0, 2 * DAY), (0, 2 * DAY), (0, 3 * DAY), (1, 3 * DAY)]).await;
+        let window = "WINDOW TUMBLING (SIZE 1 DAY, RETENTION 9 DAYS, GRACE PERIOD 0 SECONDS) GROUP BY g";
+        sql.execute(&format!("CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {window} EMIT FINAL;")).await;
+        let (lookup, closed) = (format!("SELECT n FROM t WHERE g = 1 AND WINDOWSTART >= {};", 2 * DAY), [json!([2])]);
+        sql.has(&lookup, &closed).await;
         let group = explain(&sql).await["queryDescription"]["consumerGroupId"].take();
         sql.server.stop().await;
 
-        // Tools that reset offsets commit no metadata.
+        // Apache Kafka's tools reset offsets without metadata.
         let (admin, group) = (cluster.admin().await, group.as_str().unwrap());
         let mut offsets = admin.group_offsets(group).await.unwrap();
         offsets.values_mut().for_each(|at| *at = OffsetAndMetadata::new(at.offset));
         admin.alter_group_offsets(group, &offsets).await.unwrap();
 
-        let sql = cluster.sql(&[]).await;
-        sql.has_tasks().await;
-        for query in [lookup, "SELECT WINDOWSTART, n FROM t;"] {
-            assert_eq!(sql.rows(query).await, closed, "{query}");
+        let without_scan = async |sql: &Sql| {
+            let request = json!({ "sql": lookup, "properties": { "ksql.query.pull.table.scan.enabled": "false" } });
+            let (_, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
+            serde_json::from_str::<Json>(body.lines().next().unwrap()).unwrap()["diagnostics"][0]["code"].take()
+        };
+        // Each of two servers is asked before and after old records set an earlier watermark, and after a restart.
+        for old_records in [&[][..], &[(0, DAY), (1, DAY)], &[]] {
+            let servers = [cluster.sql(&[]).await, cluster.sql(&[]).await];
+            write(&cluster, old_records).await;
+            for sql in &servers {
+                eventually("the table can be read", async || sql.query(&lookup).await.0 == 200).await;
+                // A scan waits until the query has processed its input.
+                sql.rows("SELECT COUNT(*) FROM t;").await;
+                assert_eq!(sql.rows(&lookup).await, closed);
+                assert_eq!(without_scan(sql).await, "close_time_unknown");
+            }
+            for sql in servers {
+                sql.server.stop().await;
+            }
         }
-        let request = json!({ "sql": lookup, "properties": { "ksql.query.pull.table.scan.enabled": "false" } });
-        let (_, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
-        let header: Json = serde_json::from_str(body.lines().next().unwrap()).unwrap();
-        assert_eq!(header["diagnostics"][0]["code"], "close_time_unknown", "{body}");
+
+        let sql = cluster.sql(&[]).await;
+        write(&cluster, &[(0, 4 * DAY), (1, 4 * DAY)]).await;
+        sql.has(&lookup, &[json!([2]), json!([2])]).await;
+        eventually("lookups need no scan", async || without_scan(&sql).await.is_null()).await;
         sql.server.stop().await;
     });
 }

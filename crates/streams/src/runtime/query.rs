@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::state::State;
 use super::streams::KafkaStreams;
 use super::thread::Query;
-use crate::{BoxError, StateStore, TaskId};
+use crate::{BoxError, CloseTimes, StateStore, TaskId};
 
 /// Why a store cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -92,14 +92,14 @@ impl KafkaStreams {
         self.query_with_close_time(store, freshness, move |store, _| read(store)).await
     }
 
-    /// As [`Self::query`]. If the store's windows are emitted when they close, `read` also gets the time up to which
-    /// they have been emitted.
+    /// As [`Self::query`]. If the store's windows are emitted when they close, `read` also learns which of them
+    /// have been emitted.
     #[doc(hidden)]
     pub async fn query_with_close_time<T: Send + 'static>(
         &self,
         store: &str,
         freshness: Freshness,
-        read: impl Fn(&StateStore, Option<i64>) -> Result<T, BoxError> + Send + Sync + 'static,
+        read: impl Fn(&StateStore, CloseTimes) -> Result<T, BoxError> + Send + Sync + 'static,
     ) -> Result<Vec<(TaskId, T)>, QueryError> {
         let (application, state) = (&self.supervised.application, self.state());
         if !matches!(state, State::Running | State::Rebalancing) {
@@ -108,7 +108,7 @@ impl KafkaStreams {
         let failed = |cause| QueryError::Store { store: store.to_owned(), cause };
         if let Ok(global) = application.globals.store(store) {
             let task = TaskId { subtopology: -1, partition: -1 };
-            return Ok(vec![(task, read(&global, None).map_err(failed)?)]);
+            return Ok(vec![(task, read(&global, CloseTimes::default()).map_err(failed)?)]);
         }
         if application.topology.store(store).is_none() {
             return Err(QueryError::UnknownStore(store.to_owned()));
@@ -138,12 +138,12 @@ impl KafkaStreams {
 fn query_of<T: Send + 'static>(
     store: String,
     freshness: Freshness,
-    read: Arc<impl Fn(&StateStore, Option<i64>) -> Result<T, BoxError> + Send + Sync + 'static>,
+    read: Arc<impl Fn(&StateStore, CloseTimes) -> Result<T, BoxError> + Send + Sync + 'static>,
     answer: oneshot::Sender<Answers<T>>,
 ) -> Query {
     Box::new(move |tasks| {
         let stores = tasks.stores(&store, freshness == Freshness::AllowStale);
-        let answers = stores.map(|(task, store)| Ok((task.id(), read(store, task.emitted_ms(store))?))).collect();
+        let answers = stores.map(|(task, store)| Ok((task.id(), read(store, task.close_times(store))?))).collect();
         // Nobody waits for an answer whose query was dropped.
         let _ = answer.send(answers);
     })

@@ -28,8 +28,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_client::TopicPartition;
-use ottla_client::admin::OffsetSpec;
 use ottla_client::rights::{Actor, Operation};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::task;
@@ -54,14 +52,13 @@ use keys::{coerced, has_range, keys, names_key};
 use lag::Consistency;
 pub(super) use relational::parse_query;
 use scan::Origin;
-use stores::{CLOSE_TIME_UNKNOWN, Wanted};
+use stores::{CLOSE_TIME_UNKNOWN, LOST_OFFSETS, Wanted};
 
 /// Rows of a response that wait for their client.
 const MAX_WAITING: usize = 1_000;
 /// Time for the query of a statement to start.
 const START_PATIENCE: Duration = Duration::from_secs(5);
 const START_PAUSE: Duration = Duration::from_millis(5);
-const END_OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Whether queries that name no key may read whole tables.
 const TABLE_SCAN: &str = "ksql.query.pull.table.scan.enabled";
 /// Whether range scans are allowed while table scans are not.
@@ -258,27 +255,15 @@ impl Engine {
         let scan = || Box::pin(self.scan(asked, query, Origin::Declared(Arc::clone(table))));
         match self.read_stores(asked, query, table, keeper, settings).await {
             Err(_) if may_scan && cannot_start => scan().await,
-            Ok(mut rows) if rows.warnings.iter().any(|warning| warning.code == CLOSE_TIME_UNKNOWN) => {
-                // A new query has no close time either, but has not emitted anything.
-                if Box::pin(self.is_unwritten(&table.topic.name)).await {
-                    rows.warnings.retain(|warning| warning.code != CLOSE_TIME_UNKNOWN);
-                    return Ok(rows);
-                }
-                if may_scan { scan().await } else { Ok(rows) }
+            Ok(rows) if may_scan && rows.warnings.iter().any(|warning| warning.code == CLOSE_TIME_UNKNOWN) => {
+                drop(rows);
+                scan().await.map_err(|mut fault| {
+                    fault.message = format!("A scan is needed, because {LOST_OFFSETS}. {}", fault.message);
+                    fault
+                })
             }
             rows => rows,
         }
-    }
-
-    /// Whether a topic is known never to have had a record.
-    async fn is_unwritten(&self, topic: &str) -> bool {
-        let ends = async {
-            let found = self.admin.cluster().topic(topic, false, END_OFFSETS_TIMEOUT).await?;
-            let partitions = found.partitions.iter().map(|view| TopicPartition::new(topic, view.partition));
-            self.admin.list_offsets(&partitions.map(|partition| (partition, OffsetSpec::Latest)).collect()).await
-        };
-        let Ok(Ok(ends)) = time::timeout(END_OFFSETS_TIMEOUT, ends).await else { return false };
-        !ends.is_empty() && ends.values().all(|end| end.as_ref().is_ok_and(|end| end.offset == 0))
     }
 
     /// Reads a table from the stores of the query that materializes it.

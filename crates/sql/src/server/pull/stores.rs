@@ -36,6 +36,8 @@ const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
 pub(super) const DISCONNECTED: &str = "server_disconnected";
 pub(super) const DELETED_ROWS: &str = "deleted_rows";
 pub(super) const CLOSE_TIME_UNKNOWN: &str = "close_time_unknown";
+pub(super) const LOST_OFFSETS: &str =
+    "the offsets of the table's query were lost or reset, so it does not know which windows it has emitted";
 
 /// What a query wants of a store.
 pub(super) struct Wanted {
@@ -205,15 +207,16 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
     let Ok(streams) = &running.streams else { return Ok(Found::default()) };
     let store = wanted.view.store().to_owned();
     let (shared, unconfirmed) = (Arc::clone(&wanted), streams.unconfirmed_for());
-    let found = streams.query_with_close_time(&store, Freshness::Active, move |store, emitted_ms| {
+    let found = streams.query_with_close_time(&store, Freshness::Active, move |store, times| {
         let (mut rows, mut counted, mut full, mut has_key) = (Vec::new(), Counted::default(), None, false);
         let mut may_omit_rows = false;
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
             has_key = true;
-            if !wanted.view.is_visible(&found, emitted_ms) {
-                // The time is committed with the offsets, and is lost when they expire or are reset.
-                may_omit_rows |= emitted_ms.is_none();
-            } else if let Some(row) = wanted.selection.apply(&found) {
+            let is_visible = wanted.view.is_visible(&found, times);
+            may_omit_rows |= is_visible.is_none();
+            if is_visible == Some(true)
+                && let Some(row) = wanted.selection.apply(&found)
+            {
                 let bytes = row.iter().map(Value::weight).sum();
                 full = match rows.len() {
                     MAX_ROWS.. => Some(Full::Rows),
@@ -258,8 +261,8 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
         }
     }
     if may_omit_any {
-        let message = "The result may omit closed windows: the query has no record of which windows it has emitted";
-        let remedy = format!("Set {TABLE_SCAN}=true, or retry after its watermark has advanced");
+        let message = format!("The result may omit closed windows: {LOST_OFFSETS}");
+        let remedy = format!("Set {TABLE_SCAN}=true");
         shared.warnings.lock().push(Diagnostic::warning(CLOSE_TIME_UNKNOWN, "", message).with_remedy(remedy));
     }
     if !all.partitions.is_empty() {
