@@ -145,7 +145,7 @@ fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
         let without_scan = async |sql: &Sql| {
             let request = json!({ "sql": lookup, "properties": { "ksql.query.pull.table.scan.enabled": "false" } });
             let (_, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
-            serde_json::from_str::<Json>(body.lines().next().unwrap()).unwrap()["diagnostics"][0]["code"].take()
+            serde_json::from_str::<Json>(body.lines().next().unwrap()).unwrap()["diagnostics"][0]["code"].clone()
         };
         // Each of two servers is asked before and after old records set an earlier watermark, and after a restart.
         for old_records in [&[][..], &[(0, DAY), (1, DAY)], &[]] {
