@@ -157,6 +157,8 @@ fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
                 sql.rows("SELECT COUNT(*) FROM t;").await;
                 assert_eq!(sql.rows(&lookup).await, closed);
                 assert_eq!(without_scan(sql).await, "close_time_unknown");
+                let (_, response) = sql.query(&lookup).await;
+                assert!(!response.to_string().contains("errorMessage"), "{response}");
             }
             for sql in servers {
                 sql.server.stop().await;

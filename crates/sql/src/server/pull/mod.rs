@@ -257,10 +257,13 @@ impl Engine {
             Err(_) if may_scan && cannot_start => scan().await,
             Ok(rows) if may_scan && rows.warnings.iter().any(|warning| warning.code == CLOSE_TIME_UNKNOWN) => {
                 drop(rows);
-                scan().await.map_err(|mut fault| {
-                    fault.message = format!("A scan is needed, because {LOST_OFFSETS}. {}", fault.message);
-                    fault
-                })
+                let mut rows = scan().await.map_err(|fault| Fault {
+                    message: format!("A scan is needed, because {LOST_OFFSETS}. {fault}"),
+                    ..fault
+                })?;
+                // ksqlDB's clients send this query, and cannot accept warnings.
+                rows.requires_warnings = false;
+                Ok(rows)
             }
             rows => rows,
         }

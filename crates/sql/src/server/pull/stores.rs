@@ -213,10 +213,10 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
             has_key = true;
             let is_visible = wanted.view.is_visible(&found, times);
-            may_omit_rows |= is_visible.is_none();
-            if is_visible == Some(true)
-                && let Some(row) = wanted.selection.apply(&found)
-            {
+            let selected = (is_visible != Some(false)).then(|| wanted.selection.apply(&found)).flatten();
+            if is_visible.is_none() {
+                may_omit_rows |= selected.is_some();
+            } else if let Some(row) = selected {
                 let bytes = row.iter().map(Value::weight).sum();
                 full = match rows.len() {
                     MAX_ROWS.. => Some(Full::Rows),
