@@ -27,7 +27,7 @@ STANDS_STILL_S = 25
 # sooner here. With the default, clients would pause during most of them.
 QUICK = {"reconnect.backoff.max.ms": 400}
 # The default of broker.heartbeat.interval.ms.
-HEARTBEAT_INTERVAL_S = 2
+HEARTBEAT_INTERVAL_US = 2_000_000
 
 
 def now_us():
@@ -311,7 +311,8 @@ class Run:
 
         They stop fetching when the broker is fenced, and its session began with the last heartbeat before the fault.
         """
-        self.history.add("isolated", round((self.fault - HEARTBEAT_INTERVAL_S) * 1e6), now_us())
+        fault_us = round(self.fault * 1e6)
+        self.history.add("isolated", fault_us, now_us(), fault_us - HEARTBEAT_INTERVAL_US)
 
     def gaps_ms(self):
         """Longest time without any acknowledgement since the fault, and without one of some partition."""

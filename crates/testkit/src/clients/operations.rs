@@ -14,7 +14,8 @@
 //!   found     ASKED T GROUP TOPIC PARTITION OFFSET        -1 for none
 //!   shared    T GROUP TOPIC PARTITION OFFSET COUNT        a member of a share group got the record
 //!   accepted  T GROUP TOPIC PARTITION OFFSET COUNT        its acknowledgement was stored
-//!   isolated  FROM TO                                     clients reached a broker that the controller could not hear
+//!   isolated  FROM TO [HEARTBEAT]                         clients reached a broker that the controller could not hear;
+//!                                                         its session expires 9 s after HEARTBEAT, by default FROM
 //!   log       TOPIC PARTITION OFFSET P#N                  the committed records at the end
 //!   log-end   TOPIC PARTITION LAST HIGH                   last stable offset and high watermark at the end
 //!   copy      FROM TO                                     an application copies one topic to the other exactly once
@@ -95,8 +96,8 @@ pub struct Operations {
     pub(super) found: Vec<Offset>,
     pub(super) shared: Vec<Shared>,
     pub(super) accepted: Vec<Shared>,
-    /// The times at which a broker was isolated from the other nodes, but not from clients.
-    pub(super) isolations: Vec<Range<i64>>,
+    /// The times at which a broker was isolated from the other nodes, but not from clients, and its last heartbeat.
+    pub(super) isolations: Vec<(Range<i64>, i64)>,
     /// The committed records of each partition at the end.
     pub(super) log: BTreeMap<Place, BTreeMap<i64, Option<Value>>>,
     /// Last stable offset and high watermark at the end.
@@ -214,7 +215,9 @@ impl Operations {
                 self.log.entry(place.clone()).or_default();
                 self.ends.insert(place, (last_stable.parse().ok()?, high.parse().ok()?));
             }
-            ["isolated", from, to] => self.isolations.push(from.parse().ok()?..to.parse().ok()?),
+            ["isolated", from @ heartbeat, to] | ["isolated", from, to, heartbeat] => {
+                self.isolations.push((from.parse().ok()?..to.parse().ok()?, heartbeat.parse().ok()?));
+            }
             ["copy", from, to] => {
                 let names = (self.name(from), self.name(to));
                 self.copies.push(names);

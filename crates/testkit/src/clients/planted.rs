@@ -121,14 +121,16 @@ fn an_isolated_leader_may_return_stale_offsets_only_after_the_session_timeout() 
 }
 
 /// A broker of Apache Kafka 4.4 that could not open connections for 26 s answered each ListOffsets request with its
-/// old end offset after it was fenced. The times count from its last heartbeat.
+/// old end offset after it was fenced. That can be 7 s after the start of the fault.
 #[test]
 fn a_leader_that_is_fenced_for_lost_heartbeats_may_return_stale_offsets_as_in_kafka() {
-    for (at_s, is_violation) in [(8, true), (9, false), (12, false), (24, false), (32, true)] {
-        let stale = format!("isolated 0 26000000\nlatest 41 {at_s}000000 numbers 0 2");
+    for (at_s, is_violation) in [(6, true), (7, false), (12, false), (24, false), (32, true)] {
+        let stale = format!("isolated 0 26000000 -2000000\nlatest 41 {at_s}000000 numbers 0 2");
         let found = broken(&[("latest 41 42 numbers 0 3", &stale)]);
         assert_eq!(found, Vec::from_iter(is_violation.then_some("gone_back")), "{stale}");
     }
+    let below_own_log = "isolated 41 26000000 -2000000\nlatest 41 10000000 numbers 0 2";
+    assert_eq!(broken(&[("latest 41 42 numbers 0 3", below_own_log)]), ["gone_back"]);
 }
 
 #[test]

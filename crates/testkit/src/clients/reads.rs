@@ -75,8 +75,10 @@ fn backdated(operations: &Operations, returned: &[Offset]) -> Vec<Offset> {
     const SESSION_TIMEOUT_US: i64 = 9_000_000;
     const RECONNECT_US: i64 = 5_000_000;
     let mut returned = returned.to_vec();
-    for isolation in operations.isolations.iter().filter(|times| times.end - times.start > SESSION_TIMEOUT_US) {
-        let stale = isolation.start + SESSION_TIMEOUT_US..isolation.end + RECONNECT_US;
+    for (isolation, heartbeat_us) in
+        operations.isolations.iter().filter(|(times, at)| times.end - at > SESSION_TIMEOUT_US)
+    {
+        let stale = heartbeat_us + SESSION_TIMEOUT_US..isolation.end + RECONNECT_US;
         for offset in returned.iter_mut().filter(|offset| stale.contains(&offset.at_us)) {
             offset.asked_us = offset.asked_us.min(isolation.start);
         }
