@@ -29,7 +29,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::rights::{Actor, Operation};
-use ottla_env::diagnostic::Diagnostic;
+use ottla_env::diagnostic::{Diagnostic, Severity};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use tokio::sync::mpsc;
@@ -51,7 +51,7 @@ use crate::types::Field;
 use keys::{coerced, has_range, keys, names_key};
 use lag::Consistency;
 pub(super) use relational::parse_query;
-use scan::Origin;
+use scan::{Origin, WINDOW_EXPIRY};
 use stores::{CLOSE_TIME_UNKNOWN, LOST_OFFSETS, Wanted};
 
 /// Rows of a response that wait for their client.
@@ -261,8 +261,10 @@ impl Engine {
                     message: format!("A scan is needed, because {LOST_OFFSETS}. {fault}"),
                     ..fault
                 })?;
-                // ksqlDB's clients send this query, and cannot accept warnings.
-                rows.requires_warnings = false;
+                // Every scan of such a table has this warning, which would fail the lookups of ksqlDB's clients.
+                for warning in rows.warnings.iter_mut().filter(|warning| warning.code == WINDOW_EXPIRY) {
+                    warning.severity = Severity::Advice;
+                }
                 Ok(rows)
             }
             rows => rows,

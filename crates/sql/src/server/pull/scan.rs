@@ -35,6 +35,7 @@ const DEFAULT_SAMPLE: u64 = 10_000;
 /// How long `DESCRIBE` samples a topic, and how many columns it lists.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
 const DESCRIBED_COLUMNS: usize = 100;
+pub(super) const WINDOW_EXPIRY: &str = "window_expiry";
 
 /// What a query reads.
 pub(super) enum Origin {
@@ -258,7 +259,7 @@ impl Engine {
              HAVING, EMIT FINAL or a different partition count changes when windows expire",
             table.name
         );
-        Some(Diagnostic::warning("window_expiry", &table.name, message))
+        Some(Diagnostic::warning(WINDOW_EXPIRY, &table.name, message))
     }
 
     /// Whether ksqlDB has this query. Such a query keeps ksqlDB's errors.
