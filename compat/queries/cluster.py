@@ -63,8 +63,8 @@ class SqlServer(sql.SqlServer):
             raise RequestError(500, f"{query} failed: {errors[0]}")
         return parts
 
-    def pull(self, query: str) -> list[list[Any]]:
-        return [part["row"]["columns"] for part in self.query(query) if "row" in part]
+    def pull(self, query: str, properties: Mapping[str, object] | None = None) -> list[list[Any]]:
+        return [part["row"]["columns"] for part in self.query(query, properties) if "row" in part]
 
 
 class Cluster:

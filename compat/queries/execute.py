@@ -19,6 +19,7 @@ from .oracle import Expected, Oracle, Row, difference, pull_difference
 from .topics import Reader, Writer, key_of
 
 POLL_INTERVAL_S = 0.5
+CLOSED_WINDOWS_ONLY = {"ottla.sql.query.open.windows.enabled": "false"}
 # Every window size and advance divides this number of time units.
 ALIGNMENT = 60
 
@@ -185,7 +186,7 @@ class Run:
 
     def check_pull_query(self, query: Query, expected: list[Row]) -> None:
         try:
-            rows = self.server.pull(f"SELECT {', '.join(query.columns)} FROM {query.name};")
+            rows = self.server.pull(f"SELECT {', '.join(query.columns)} FROM {query.name};", CLOSED_WINDOWS_ONLY)
         except (RequestError, IncompleteRead) as error:
             # A pull query may fail while tasks move, but may not return a wrong result.
             raise Pending(str(error)) from None

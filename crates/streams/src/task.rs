@@ -485,6 +485,9 @@ impl Task {
 
     /// Which windows of a store have been emitted.
     pub(crate) fn close_times(&self, store: &StateStore) -> CloseTimes {
+        if !store.spec.kind.has_final_results() {
+            return CloseTimes::default();
+        }
         let time = |suffix: &str| self.state.emitted_ms.get(&format!("{}{suffix}", store.name())).copied();
         CloseTimes { emitted_ms: time(""), uncertain_ms: time(UNCERTAIN) }
     }

@@ -16,6 +16,7 @@ use super::command::STREAMS;
 use super::members::{self, Members};
 use super::policy::Policy;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
+use super::session::{OPEN_WINDOWS, is_boolean};
 use super::standby;
 use super::status::SqlStatus;
 use super::view_settings::DEFAULT_COMMIT_INTERVAL;
@@ -140,7 +141,7 @@ impl SqlConfig {
             "ksql.internal.listener" => self.listener.set_internal_listener(value).map_err(invalid)?,
             members::ALLOWED => self.members.set(value).map_err(invalid)?,
             EXPRESSION_VERSION if !Rules::is_version(value) => return Err(invalid("1 or 2")),
-            FINAL_ACROSS_PARTITIONS if !super::session::is_boolean(value) => return Err(invalid("true or false")),
+            FINAL_ACROSS_PARTITIONS | OPEN_WINDOWS if !is_boolean(value) => return Err(invalid("true or false")),
             _ if is_of_statements(name) => drop(self.properties.insert(name.to_owned(), value.to_owned())),
             _ => {
                 if let Some(row) = PARTS.iter().find(|row| row.name == name) {

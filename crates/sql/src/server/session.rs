@@ -16,6 +16,8 @@ use crate::scan::{MEMORY_MAX, SAMPLE_RECORDS};
 
 /// How long a pull query waits for each stage of the queries that write its source.
 pub(super) const LAG_WAIT: &str = "ottla.sql.query.lag.wait.ms";
+/// Whether a pull query returns the open windows in the stores of an `EMIT FINAL` table.
+pub(super) const OPEN_WINDOWS: &str = "ottla.sql.query.open.windows.enabled";
 
 /// Names with `ksql.` that belong to the server. One that ends with a dot stands for all that begin with it.
 const OF_SERVER: &[&str] = &[
@@ -120,7 +122,7 @@ fn allowed(name: &str) -> Result<Option<u64>, ()> {
     if plain.starts_with("ksql.") {
         return if OF_SERVER.iter().any(is_of_server) { Err(()) } else { Ok(None) };
     }
-    if [EXPRESSION_VERSION, FINAL_ACROSS_PARTITIONS].contains(&name) {
+    if [EXPRESSION_VERSION, FINAL_ACROSS_PARTITIONS, OPEN_WINDOWS].contains(&name) {
         return Ok(None);
     }
     // A scan checks these values when it starts.
@@ -185,7 +187,7 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
     if name == EXPRESSION_VERSION && !Rules::is_version(value) {
         return Err(Fault::request(format!("{name}={value}: expected 1 or 2")));
     }
-    if name == FINAL_ACROSS_PARTITIONS && !is_boolean(value) {
+    if [FINAL_ACROSS_PARTITIONS, OPEN_WINDOWS].contains(&name) && !is_boolean(value) {
         return Err(Fault::request(format!("{name}={value}: expected true or false")));
     }
     if plain(name) == super::standby::NAME {

@@ -45,8 +45,8 @@ pub struct View {
     pub(crate) retention: Option<Duration>,
     /// Whether the store can have rows that the query has not written to its topic.
     pub(crate) withholds_rows: bool,
-    /// Whether the table has only closed windows (`EMIT FINAL`). The store also has the open ones.
-    pub(super) is_final: bool,
+    /// Whether the topic has only closed windows (`EMIT FINAL`). The store also has the open ones.
+    pub(crate) is_final: bool,
 }
 
 impl fmt::Debug for View {
@@ -73,9 +73,9 @@ impl View {
         &self.store
     }
 
-    /// Whether a row of the store belongs to the table. `None` if the query no longer knows whether it has emitted it.
-    pub(crate) fn is_visible(&self, row: &ViewRow, times: CloseTimes) -> Option<bool> {
-        let Some(window) = row.window.filter(|_| self.is_final) else { return Some(true) };
+    /// Whether `EMIT FINAL` has emitted a row of the store. `None` if the query no longer knows.
+    pub(crate) fn is_emitted(&self, row: &ViewRow, times: CloseTimes) -> Option<bool> {
+        let Some(window) = row.window else { return Some(true) };
         // A session includes its end, and a time window does not.
         let (last_ms, stored_ms) = match self.form {
             Form::Sessions => (window.end_ms, window.end_ms),

@@ -87,10 +87,59 @@ fn an_empty_partition_does_not_hold_final_results() {
     });
 }
 
+const OPEN_WINDOWS: &str = "ottla.sql.query.open.windows.enabled";
+const CLOSED_ONLY: &[(&str, &str)] = &[(OPEN_WINDOWS, "false")];
+
+/// Release 0.4 and ksqlDB return the open windows, so that is the default.
 #[test]
-fn a_pull_query_returns_only_the_windows_that_emit_final_has_closed() {
+fn the_server_that_receives_a_pull_query_decides_whether_it_returns_open_windows() {
     with_node(async |cluster| {
-        let mut sql = cluster.sql(&[]).await;
+        let servers = [cluster.sql(&[]).await, cluster.sql(CLOSED_ONLY).await];
+        servers[0]
+            .execute(
+                "SET 'auto.offset.reset'='earliest';
+                 CREATE STREAM e (k INT KEY, v INT) WITH (KAFKA_TOPIC='e', PARTITIONS=4, FORMAT='JSON');
+                 CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM e
+                 WINDOW TUMBLING (SIZE 10 SECONDS, GRACE PERIOD 0 SECONDS) GROUP BY k EMIT FINAL;",
+            )
+            .await;
+        for (time_ms, key) in [1_000, 11_000].into_iter().flat_map(|time_ms| (0..20).map(move |key| (time_ms, key))) {
+            servers[0].execute(&format!("INSERT INTO e (ROWTIME, k, v) VALUES ({time_ms}, {key}, 1);")).await;
+        }
+        eventually("each server runs half of the tasks", async || {
+            let listed = servers[0].execute("SHOW QUERIES EXTENDED;").await;
+            let tasks = listed[0]["queryDescriptions"][0]["tasksMetadata"].as_array().unwrap();
+            tasks.iter().all(|task| task["state"] == "RUNNING")
+                && (tasks.len(), tasks.iter().filter(|task| task["host"] == tasks[0]["host"]).count()) == (4, 2)
+        })
+        .await;
+        for sql in &servers {
+            sql.has("SELECT COUNT(*) FROM t;", &[json!([20])]).await;
+        }
+        let scan = async |sql: &Sql, value: Option<&str>| {
+            let properties = value.map_or(json!({}), |value| json!({ OPEN_WINDOWS: value }));
+            let request = json!({ "sql": "SELECT WINDOWSTART FROM t;", "properties": properties });
+            sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await
+        };
+        for (sql, default) in servers.iter().zip([20, 0]) {
+            for (value, open) in [(None, default), (Some("true"), 20), (Some(" FALSE"), 0)] {
+                let (status, body) = scan(sql, value).await;
+                let count = |row| body.lines().filter(|line| *line == row).count();
+                assert_eq!((status, count("[0]"), count("[10000]")), (200, 20, open), "{value:?}: {body}");
+            }
+            let (status, body) = scan(sql, Some("no")).await;
+            assert!(status == 400 && body.contains("expected true or false"), "{body}");
+        }
+        for sql in servers {
+            sql.server.stop().await;
+        }
+    });
+}
+
+#[test]
+fn a_pull_query_can_return_only_the_windows_that_emit_final_has_closed() {
+    with_node(async |cluster| {
+        let mut sql = cluster.sql(CLOSED_ONLY).await;
         sql.execute("CREATE STREAM e (k STRING KEY, v INT) WITH (KAFKA_TOPIC='e', PARTITIONS=1, FORMAT='JSON');").await;
         // Each first window is open at the first of two times, and closed at the second.
         let tables = [("t", "TUMBLING (SIZE 10 SECONDS", 10_000), ("u", "SESSION (10 SECONDS", 11_001)];
@@ -115,7 +164,7 @@ fn a_pull_query_returns_only_the_windows_that_emit_final_has_closed() {
             let closed = if table == "t" { &closed[..] } else { &closed[..1] };
             sql.has(&queries[2], closed).await;
             sql.server.stop().await;
-            sql = cluster.sql(&[]).await;
+            sql = cluster.sql(CLOSED_ONLY).await;
             sql.has(&queries[0], closed).await;
             sql.has(&queries[1], &closed[..1]).await;
         }
@@ -126,7 +175,7 @@ fn a_pull_query_returns_only_the_windows_that_emit_final_has_closed() {
 #[test]
 fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
     with_node(async |cluster| {
-        let sql = cluster.sql(&[]).await;
+        let sql = cluster.sql(CLOSED_ONLY).await;
         sql.execute(STREAM).await;
         write(&cluster, &[(0, DAY), (0, 2 * DAY), (0, 2 * DAY), (0, 3 * DAY), (1, 3 * DAY)]).await;
         let window = "WINDOW TUMBLING (SIZE 1 DAY, RETENTION 9 DAYS, GRACE PERIOD 0 SECONDS) GROUP BY g";
@@ -149,7 +198,7 @@ fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
         };
         // Each of two servers is asked before and after old records set an earlier watermark, and after a restart.
         for old_records in [&[][..], &[(0, DAY), (1, DAY)], &[]] {
-            let servers = [cluster.sql(&[]).await, cluster.sql(&[]).await];
+            let servers = [cluster.sql(CLOSED_ONLY).await, cluster.sql(CLOSED_ONLY).await];
             write(&cluster, old_records).await;
             for sql in &servers {
                 eventually("the table can be read", async || sql.query(&lookup).await.0 == 200).await;
@@ -165,7 +214,13 @@ fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
             }
         }
 
+        // With the open windows, a lookup does not depend on the lost times.
         let sql = cluster.sql(&[]).await;
+        sql.has(&lookup, &[json!([2]), json!([2])]).await;
+        assert_eq!(without_scan(&sql).await, Json::Null);
+        sql.server.stop().await;
+
+        let sql = cluster.sql(CLOSED_ONLY).await;
         write(&cluster, &[(0, 4 * DAY), (1, 4 * DAY)]).await;
         sql.has(&lookup, &[json!([2]), json!([2])]).await;
         eventually("lookups need no scan", async || without_scan(&sql).await.is_null()).await;

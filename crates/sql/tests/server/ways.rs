@@ -143,7 +143,8 @@ fn run_files(is_wanted: impl Fn(&str) -> bool) {
         for (file, text) in files().into_iter().filter(|(file, _)| is_wanted(file)) {
             let (statements, ways) = read(&text);
             let ways = ways.into_iter().filter(|way| format!("{file} {}", way.name).contains(&filter));
-            let sql = cluster.sql(&[("ksql.service.id", &format!("{file}_"))]).await;
+            let closed_only = ("ottla.sql.query.open.windows.enabled", "false");
+            let sql = cluster.sql(&[("ksql.service.id", &format!("{file}_")), closed_only]).await;
             sql.execute(&statements).await;
             for way in ways {
                 count += 1;

@@ -23,6 +23,7 @@ use crate::server::fault::Fault;
 use crate::server::metastore::PersistentQuery;
 use crate::server::others::Forwarded;
 use crate::server::rest::{Form, PARTITIONS_CONFIRMED, WITH_DIAGNOSTICS};
+use crate::server::session::OPEN_WINDOWS;
 use crate::server::upstream::upstream;
 use crate::server::warnings::{self, prefixed};
 
@@ -103,6 +104,9 @@ impl Engine {
             properties.insert(IS_FORWARDED.to_owned(), "true".to_owned());
             properties.insert(PARTITIONS.to_owned(), Vec::from_iter(routes[host].iter().map(i32::to_string)).join(","));
             properties.insert(VERSION.to_owned(), version(query));
+            // Older servers refuse this property, so it is sent only if it changes the result.
+            properties.remove(OPEN_WINDOWS);
+            properties.extend(wanted.omits_open_windows.then(|| (OPEN_WINDOWS.to_owned(), "false".to_owned())));
             let body = json!({ "sql": asked.parsed.text, "properties": properties }).to_string();
             let forwarded = Forwarded {
                 path: "/query-stream",

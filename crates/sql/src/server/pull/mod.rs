@@ -45,6 +45,7 @@ use crate::catalog::{Column, Place, QueryKind, Source};
 use crate::causes::Causes;
 use crate::planner::{QueryPlan, Settings, UNCORRELATED, columns, is_plain};
 use crate::server::log::ResultLog;
+use crate::server::session::OPEN_WINDOWS;
 use crate::server::waiting;
 use crate::topology::{Environment, Selection, View};
 use crate::types::Field;
@@ -314,9 +315,20 @@ impl Engine {
         }
         let limit = usize::try_from(query.limit.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
         let memory = self.budget.memory().clone();
-        let is_too_large = false.into();
-        let wanted =
-            Arc::new(Wanted { view, keys, selection, limit, memory, is_too_large, warnings: Default::default() });
+        // The server that received the query decides for all servers, whose configurations may differ.
+        let open_windows =
+            if is_forwarded { asked.session.get(OPEN_WINDOWS).map(String::as_str) } else { settings.get(OPEN_WINDOWS) };
+        let wanted = Arc::new(Wanted {
+            omits_open_windows: view.is_final
+                && open_windows.is_some_and(|text| text.trim().eq_ignore_ascii_case("false")),
+            view,
+            keys,
+            selection,
+            limit,
+            memory,
+            is_too_large: false.into(),
+            warnings: Default::default(),
+        });
         let (mut found, others) = self.rows_of(&running, &wanted, asked).await?;
         warnings.extend(std::mem::take(&mut *wanted.warnings.lock()));
         let (sender, items) = mpsc::channel(MAX_WAITING);

@@ -42,6 +42,8 @@ pub(super) const LOST_OFFSETS: &str =
 /// What a query wants of a store.
 pub(super) struct Wanted {
     pub(super) view: View,
+    /// Whether only the windows that `EMIT FINAL` has emitted are read.
+    pub(super) omits_open_windows: bool,
     /// None for all.
     pub(super) keys: Option<Vec<Key>>,
     pub(super) selection: Selection,
@@ -212,7 +214,7 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
         let mut may_omit_rows = false;
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
             has_key = true;
-            let is_visible = wanted.view.is_visible(&found, times);
+            let is_visible = if wanted.omits_open_windows { wanted.view.is_emitted(&found, times) } else { Some(true) };
             let selected = (is_visible != Some(false)).then(|| wanted.selection.apply(&found)).flatten();
             if is_visible.is_none() {
                 may_omit_rows |= selected.is_some();
