@@ -14,12 +14,12 @@ from typing import Any
 from .cluster import Cluster, RequestError
 from .generate import IDLE_PROPERTY, Disruption, Pipeline, Setup
 from .inputs import CLOSING_STEP, CLOSING_TIME, INVALID_VALUE, REPLACE_STEP, RESUME_STEP
-from .model import Query
+from .model import Query, WindowAggregation
 from .oracle import Expected, Oracle, Row, difference, pull_difference
 from .topics import Reader, Writer, key_of
 
 POLL_INTERVAL_S = 0.5
-CLOSED_WINDOWS_ONLY = {"ottla.sql.query.open.windows.enabled": "false"}
+OPEN_WINDOWS = "ottla.sql.query.open.windows.enabled"
 # Every window size and advance divides this number of time units.
 ALIGNMENT = 60
 
@@ -172,7 +172,9 @@ class Run:
             if IDLE_PROPERTY in self.pipeline.properties:
                 self.check_late_records(running, expected.late_records)
             if pull and query.is_table:
-                self.check_pull_query(query, expected.pull_rows)
+                self.check_pull_query(query, expected.pull_rows, open_windows=True)
+                if isinstance(query, WindowAggregation) and query.final:
+                    self.check_pull_query(query, expected.pull_rows, open_windows=False)
 
     def check_late_records(self, running: RunningQuery, expected: range) -> None:
         late_records = (self.describe(running).get("eventTime") or {}).get("lateRecords", 0)
@@ -184,14 +186,17 @@ class Run:
             kind = Pending if running.late_records < expected[0] else Mismatch
             raise kind(f"{running.id} reports {running.late_records} late records, but its result implies {count}")
 
-    def check_pull_query(self, query: Query, expected: list[Row]) -> None:
+    def check_pull_query(self, query: Query, expected: list[Row], open_windows: bool) -> None:
+        properties = {} if open_windows else {OPEN_WINDOWS: "false"}
         try:
-            rows = self.server.pull(f"SELECT {', '.join(query.columns)} FROM {query.name};", CLOSED_WINDOWS_ONLY)
+            rows = self.server.pull(f"SELECT {', '.join(query.columns)} FROM {query.name};", properties)
         except (RequestError, IncompleteRead) as error:
+            if f"may not set {OPEN_WINDOWS}" in str(error):
+                return  # Releases before 0.5 lack the property.
             # A pull query may fail while tasks move, but may not return a wrong result.
             raise Pending(str(error)) from None
         actual = [self.row(query, dict(zip(query.columns, row, strict=True))) for row in rows]
-        if text := pull_difference(query, actual, expected):
+        if text := pull_difference(query, actual, expected, open_windows):
             raise Mismatch(f"pull query on {query.name}: {text}")
 
     def attempt(self, action: Callable[["Run"], None]) -> None:

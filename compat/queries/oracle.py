@@ -94,9 +94,11 @@ def difference(query: Query, actual: Iterable[Row], expected: Iterable[Row]) -> 
     return "\n".join([summary, *lines]) if lines else ""
 
 
-def pull_difference(query: Query, actual: list[Row], expected: list[Row]) -> str:
-    """A pull query may omit windows beyond their retention."""
+def pull_difference(query: Query, actual: list[Row], expected: list[Row], open_windows: bool) -> str:
+    """A pull query may omit expired windows. With `open_windows`, it may add those that EMIT FINAL has not emitted."""
     if isinstance(query, WindowAggregation):
-        start = query.columns.index("ws")
+        start, end = query.columns.index("ws"), query.columns.index("we")
+        if open_windows and query.final:
+            actual = [row for row in actual if row[end] < query.closing_ms]
         expected = [row for row in expected if row[start] > query.retained_after_ms or row in actual]
     return difference(query, actual, expected)

@@ -127,6 +127,10 @@ fn the_server_that_receives_a_pull_query_decides_whether_it_returns_open_windows
                 let count = |row| body.lines().filter(|line| *line == row).count();
                 assert_eq!((status, count("[0]"), count("[10000]")), (200, 20, open), "{value:?}: {body}");
             }
+            for key in 0..20 {
+                let windows = sql.rows(&format!("SELECT n FROM t WHERE k = {key};")).await;
+                assert_eq!(windows.len(), 1 + default / 20, "key {key}");
+            }
             let (status, body) = scan(sql, Some("no")).await;
             assert!(status == 400 && body.contains("expected true or false"), "{body}");
         }
@@ -159,6 +163,12 @@ fn a_pull_query_can_return_only_the_windows_that_emit_final_has_closed() {
                 assert!(sql.rows(query).await.is_empty(), "{query}");
             }
             assert_eq!(sql.stream(&queries[1]).await[0]["diagnostics"], Json::Null);
+            let request = json!({ "sql": queries[1], "properties": { OPEN_WINDOWS: "true" } });
+            eventually("the open window is returned on request", async || {
+                let (_, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
+                body.lines().any(|line| line == r#"["a",1]"#)
+            })
+            .await;
             sql.execute(&format!("INSERT INTO e (ROWTIME, k, v) VALUES ({close_ms}, 'c', 1);")).await;
             let closed = [json!(["a", 1]), json!(["b", 1])];
             let closed = if table == "t" { &closed[..] } else { &closed[..1] };
@@ -193,7 +203,8 @@ fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
 
         let without_scan = async |sql: &Sql| {
             let request = json!({ "sql": lookup, "properties": { "ksql.query.pull.table.scan.enabled": "false" } });
-            let (_, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
+            let (status, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
+            assert_eq!(status, 200, "{body}");
             serde_json::from_str::<Json>(body.lines().next().unwrap()).unwrap()["diagnostics"][0]["code"].clone()
         };
         // Each of two servers is asked before and after old records set an earlier watermark, and after a restart.

@@ -100,13 +100,9 @@ impl Engine {
     ) -> Result<Vec<String>, Fault> {
         let form = if asked.form == Form::Protobuf { Form::Protobuf } else { Form::Delimited };
         let answers = routes.keys().map(async |host| {
-            let mut properties = asked.session.clone();
-            properties.insert(IS_FORWARDED.to_owned(), "true".to_owned());
+            let mut properties = forwarded_session(asked.session, wanted.omits_open_windows);
             properties.insert(PARTITIONS.to_owned(), Vec::from_iter(routes[host].iter().map(i32::to_string)).join(","));
             properties.insert(VERSION.to_owned(), version(query));
-            // Older servers refuse this property, so it is sent only if it changes the result.
-            properties.remove(OPEN_WINDOWS);
-            properties.extend(wanted.omits_open_windows.then(|| (OPEN_WINDOWS.to_owned(), "false".to_owned())));
             let body = json!({ "sql": asked.parsed.text, "properties": properties }).to_string();
             let forwarded = Forwarded {
                 path: "/query-stream",
@@ -129,6 +125,16 @@ impl Engine {
             false => Ok(try_join_all(answers).await?.concat()),
         }
     }
+}
+
+/// The session properties of a forwarded query.
+fn forwarded_session(session: &Session, omits_open_windows: bool) -> Session {
+    let mut properties = session.clone();
+    properties.insert(IS_FORWARDED.to_owned(), "true".to_owned());
+    // Older servers refuse this property, so it is sent only if it changes the result.
+    properties.remove(OPEN_WINDOWS);
+    properties.extend(omits_open_windows.then(|| (OPEN_WINDOWS.to_owned(), "false".to_owned())));
+    properties
 }
 
 fn on_server(host: &str, warnings: Vec<Diagnostic>) -> impl Iterator<Item = Diagnostic> {
@@ -197,6 +203,15 @@ mod tests {
     use ottla_env::task::Runtime;
 
     use super::*;
+
+    #[test]
+    fn the_property_for_open_windows_is_forwarded_only_if_it_changes_the_result() {
+        let sessions = ["true", "false"].map(|value| Session::from([(OPEN_WINDOWS.to_owned(), value.to_owned())]));
+        for session in sessions.iter().chain([&Session::new()]) {
+            assert_eq!(forwarded_session(session, false).get(OPEN_WINDOWS), None);
+            assert_eq!(forwarded_session(session, true)[OPEN_WINDOWS], "false");
+        }
+    }
 
     #[test]
     fn a_server_that_does_not_confirm_its_partitions_causes_a_warning() {
