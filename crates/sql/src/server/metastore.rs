@@ -112,7 +112,8 @@ impl Metastore {
             Statement::SetProperty { name, value, is_system: true } => {
                 // An earlier release stored more than a session may set today.
                 self.system.extend(session::stored(name, value).map(|value| (name.clone(), value)));
-                Ok((format!("{name} is now {value} for the whole service."), None))
+                let exception = if name == session::OPEN_WINDOWS { " Servers before 0.5 ignore it." } else { "" };
+                Ok((format!("{name} is now {value} for the whole service.{exception}"), None))
             }
             _ => self.execute_plan(command, parsed),
         }

@@ -134,6 +134,9 @@ fn the_server_that_receives_a_pull_query_decides_whether_it_returns_open_windows
             let (status, body) = scan(sql, Some("no")).await;
             assert!(status == 400 && body.contains("expected true or false"), "{body}");
         }
+        let altered = servers[0].execute(&format!("ALTER SYSTEM '{OPEN_WINDOWS}'='false';")).await;
+        assert!(altered[0].to_string().contains("Servers before 0.5 ignore it."), "{altered:?}");
+        assert_eq!(servers[0].rows("SELECT n FROM t;").await.len(), 20);
         for sql in servers {
             sql.server.stop().await;
         }

@@ -111,11 +111,7 @@ impl Engine {
                 login: asked.login,
                 patience: PATIENCE,
             };
-            let answer = self.ask(host, forwarded).await.map_err(|fault| {
-                Fault::server(format!(
-                    "Another server hosts a part of the table. If it is down, retry in a minute. {fault}"
-                ))
-            })?;
+            let answer = self.ask(host, forwarded).await.map_err(|fault| forwarding_failure(host, &fault))?;
             wanted.warnings.lock().extend(on_server(host, warnings_in(&answer, wanted.keys.is_some())));
             let rows = if form == Form::Protobuf { messages(&answer) } else { lines(&answer) };
             rows.map_err(|error| Fault::server(format!("The rows on {host} cannot be read: {error}")))
@@ -135,6 +131,15 @@ fn forwarded_session(session: &Session, omits_open_windows: bool) -> Session {
     properties.remove(OPEN_WINDOWS);
     properties.extend(omits_open_windows.then(|| (OPEN_WINDOWS.to_owned(), "false".to_owned())));
     properties
+}
+
+/// The error for the client, with its remedy.
+fn forwarding_failure(host: &str, cause: &Fault) -> Fault {
+    Fault::server(if cause.message.contains(&format!("may not set {OPEN_WINDOWS}")) {
+        format!("Server {host} runs a release that cannot omit open windows. Upgrade it, or set {OPEN_WINDOWS}=true.")
+    } else {
+        format!("Another server hosts a part of the table. If it is down, retry in a minute. {cause}")
+    })
 }
 
 fn on_server(host: &str, warnings: Vec<Diagnostic>) -> impl Iterator<Item = Diagnostic> {
@@ -211,6 +216,14 @@ mod tests {
             assert_eq!(forwarded_session(session, false).get(OPEN_WINDOWS), None);
             assert_eq!(forwarded_session(session, true)[OPEN_WINDOWS], "false");
         }
+    }
+
+    #[test]
+    fn an_older_server_that_refuses_to_omit_open_windows_is_not_reported_as_down() {
+        let message = |cause: &str| forwarding_failure("sql-2:8088", &Fault::server(cause)).message;
+        let refused = message("A session may not set ottla.sql.query.open.windows.enabled. UNSET ...");
+        assert!(refused.contains("sql-2:8088") && refused.contains("Upgrade it"), "{refused}");
+        assert!(message("connection refused").ends_with("retry in a minute. connection refused"));
     }
 
     #[test]
