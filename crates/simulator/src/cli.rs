@@ -8,7 +8,7 @@ use crate::plan::Selection;
 use crate::{reduce, run, search};
 
 #[derive(Debug, Parser)]
-#[command(bin_name = "cargo xtask simulate")]
+#[command(bin_name = "cargo xtask sim deployment")]
 enum Command {
     /// Run seeds for some time
     Run {

@@ -1,4 +1,4 @@
-//! The program behind `cargo xtask simulate`.
+//! The program behind `cargo xtask sim deployment`.
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -19,7 +19,7 @@ pub(crate) fn run(seed: u64, mut selection: Selection) -> anyhow::Result<()> {
     selection.steps = Some(minimize(steps, |kept| fails(Selection { steps: Some(kept), ..selection.clone() })));
     let quote = |flag: String| if flag.contains(' ') { format!(" \"{flag}\"") } else { format!(" {flag}") };
     let flags: String = selection.flags().into_iter().map(quote).collect();
-    println!("{}cargo xtask simulate replay {seed}{flags}", smallest.output);
+    println!("{}cargo xtask sim deployment replay {seed}{flags}", smallest.output);
     Ok(())
 }
 

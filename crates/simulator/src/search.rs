@@ -104,6 +104,6 @@ pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, select
     }
     failures.iter().for_each(|(kind, seeds)| println!("{kind}: {seeds:?}"));
     let flags = selection.flags().join(" ");
-    ensure!(failures.is_empty(), "seeds failed; continue with `cargo xtask simulate reduce SEED {flags}`");
+    ensure!(failures.is_empty(), "seeds failed; continue with `cargo xtask sim deployment reduce SEED {flags}`");
     Ok(())
 }

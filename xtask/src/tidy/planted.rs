@@ -11,7 +11,7 @@ pub(super) fn check(tree: &Tree) -> Vec<String> {
             None => Err("it names no file of the tree".to_owned()),
         };
         complaints.extend(applied.err().map(|complaint| format!("{path}: {complaint}")));
-        // `simulate planted` takes its list from the patches.
+        // `sim deployment planted` takes its list from the patches.
         for bug in bugs(patch).filter(|_| !path.starts_with("crates/simulator/")) {
             let named = format!("\"{bug}\"");
             if !tree.rust("crates/").any(|(path, text)| is_test(path) && text.contains(&named)) {

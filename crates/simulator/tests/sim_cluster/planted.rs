@@ -1,4 +1,4 @@
-//! The planted bugs that only a fixed plan detects. `cargo xtask simulate planted` searches for all others.
+//! The planted bugs that only a fixed plan detects. `cargo xtask sim deployment planted` searches for all others.
 //!
 //! ```text
 //!   cargo xtask sim cluster 5 "a leader needs no lease"        one run with a bug, with the log lines of all nodes
