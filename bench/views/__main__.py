@@ -14,7 +14,7 @@ IMPORT_PATH = [ROOT / "bench", ROOT / "compat"]
 
 def interpreter() -> Path:
     python, stamp = ENVIRONMENT / "bin/python", ENVIRONMENT / ".prepared"
-    versions = " ".join(PACKAGES) + CONSTRAINTS.read_text()
+    versions = " ".join([sys.version, *PACKAGES]) + CONSTRAINTS.read_text()
     if not stamp.exists() or stamp.read_text() != versions:
         subprocess.run([sys.executable, "-m", "venv", "--clear", ENVIRONMENT], check=True)
         install = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-c", str(CONSTRAINTS)]

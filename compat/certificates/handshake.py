@@ -5,7 +5,7 @@ import ssl
 import sys
 
 context = ssl.create_default_context(cafile=sys.argv[1])
-assert context.verify_flags & ssl.VERIFY_X509_STRICT, "Python 3.13 or later is required"
+assert context.verify_flags & ssl.VERIFY_X509_STRICT, "the default checks are not strict"
 context.load_cert_chain(sys.argv[2])
 for port in sys.argv[3:]:
     for name in ("localhost", "127.0.0.1"):

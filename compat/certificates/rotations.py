@@ -1,6 +1,6 @@
 """Checks the certificates of `ottla security` with other TLS libraries, through the rotations of the manual.
 
-Environment: OTTLA_BIN, OTTLA_KAFKA_JARS (a directory with the Java client) and OTTLA_STRICT_PYTHON (3.13 or later).
+Environment: OTTLA_BIN and OTTLA_KAFKA_JARS (a directory with the Java client).
 """
 
 import argparse
@@ -11,6 +11,7 @@ import json
 import os
 import socket
 import ssl
+import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -79,7 +80,7 @@ def check(cluster: Cluster, step: str) -> None:
         for purpose in ("sslclient", "sslserver"):
             run("openssl", "verify", *flags, "-purpose", purpose, "-CAfile", "ca.pem", path)
     for command, nodes in [
-        ([os.environ["OTTLA_STRICT_PYTHON"], f"{HERE}/handshake.py"], strict),
+        ([sys.executable, f"{HERE}/handshake.py"], strict),
         (["node", f"{HERE}/handshake.mjs"], list(NODES)),
         (["../handshake"], list(NODES)),
     ]:

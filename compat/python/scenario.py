@@ -1,16 +1,19 @@
 """What every Python driver shares: the records, the comparison and the STEP lines.
 
 The lines that the runner reads (see ../README.md) are printed here and nowhere else.
+The clients of requirements-old.txt run on Python 3.11, so this module and their two drivers must run on it too, and
+cannot import `launcher`.
 """
 
 import os
 import sys
+import time
 import traceback
 from dataclasses import dataclass
 from pathlib import Path
 
+# For the drivers that import `launcher`.
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
 
 BOOTSTRAP = os.environ["OTTLA_BOOTSTRAP"]
 PREFIX = os.environ["OTTLA_PREFIX"]
@@ -53,7 +56,12 @@ def compare(sent, got):
 
 
 def wait_until(what, condition, seconds=DEADLINE_S, pause=0.05):
-    return launcher.wait_until(what, condition, seconds, pause)
+    deadline = time.monotonic() + seconds
+    while not (value := condition()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"timed out after {seconds:.0f} s: {what}")
+        time.sleep(pause)
+    return value
 
 
 def rebalance(name, create, produce, join_first, join_second):

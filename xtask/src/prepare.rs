@@ -315,13 +315,13 @@ pub(crate) fn kafka_server(root: &Path) -> Result<PathBuf> {
 
 /// The directory with the Java clients of hosted services.
 pub(crate) fn hosted(root: &Path) -> Result<PathBuf> {
-    require(&["java", "javac", "mvn", "python3", "openssl", "ip"])?;
+    require(&["java", "javac", "mvn", "openssl", "ip"])?;
     kafka::jars(root, &shell::target().join("kafka"), "hosted")
 }
 
 /// The Python interpreter with librdkafka, and the directory with the releases of Apache Kafka that links copy from.
 pub(crate) fn link_sources(root: &Path) -> Result<(PathBuf, PathBuf)> {
-    require(&["java", "javac", "mvn", "python3"])?;
+    require(&["java", "javac", "mvn"])?;
     let kafka = shell::target().join("kafka");
     for part in ["tests", "zookeeper", "oldest"] {
         kafka::jars(root, &kafka, part)?;
@@ -331,14 +331,13 @@ pub(crate) fn link_sources(root: &Path) -> Result<(PathBuf, PathBuf)> {
 
 /// The Python interpreter with librdkafka, and one whose default certificate checks are strict.
 pub(crate) fn certificates(root: &Path) -> Result<(PathBuf, PathBuf)> {
-    require(&["go", "javac", "node", "openssl", "python3"])?;
-    let strict = conda::install_all("python", &["python=3.13"])?.join("python");
-    Ok((python(root, "requirements")?, strict))
+    require(&["go", "javac", "node", "openssl"])?;
+    Ok((python(root, "requirements")?, clients::interpreter(root)?))
 }
 
 /// The Python interpreter for the operator tests.
 pub(crate) fn operators(root: &Path) -> Result<PathBuf> {
-    require(&["ip", "python3"])?;
+    require(&["ip"])?;
     python(root, "requirements-operators")
 }
 

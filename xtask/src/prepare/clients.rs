@@ -5,19 +5,46 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 
 use super::cache::once;
+use super::conda;
 use crate::shell::{Cmd, has};
+
+/// The last Python for which confluent-kafka 2.0.2 has wheels, and in which kafka-python 2.0.2 can be imported.
+const OLD_PYTHON: &str = "3.11";
+
+/// The interpreter of the version in `.python-version`.
+pub(crate) fn interpreter(root: &Path) -> Result<PathBuf> {
+    let version = std::fs::read_to_string(root.join(".python-version")).context("cannot read .python-version")?;
+    find_python(version.trim())
+}
+
+/// An interpreter of this minor version that can create virtual environments, from `PATH` or else from conda-forge.
+fn find_python(version: &str) -> Result<PathBuf> {
+    // The real path is returned, because a version manager's shim selects by the working directory.
+    const PROBE: &str = "import ensurepip, sys; print('%d.%d' % sys.version_info[:2], sys.executable)";
+    for program in [format!("python{version}").as_str(), "python3"] {
+        if let Ok(output) = Cmd::new(program).args(["-c", PROBE]).output()
+            && let Some(path) = output.trim_end().strip_prefix(&format!("{version} "))
+        {
+            return Ok(path.into());
+        }
+    }
+    let programs = conda::install_all(&format!("python-{version}"), &[&format!("python={version}")])
+        .with_context(|| format!("python{version} with its venv module is not on PATH, and cannot be fetched"))?;
+    Ok(programs.join("python"))
+}
 
 /// A virtual environment with `compat/python/{list}.txt` and its constraints; returns its interpreter.
 pub(super) fn python(root: &Path, compat: &Path, list: &str) -> Result<PathBuf> {
+    let base = if list == "requirements-old" { find_python(OLD_PYTHON) } else { interpreter(root) }?;
     let requirements = root.join("compat/python").join(format!("{list}.txt"));
     let constraints = root.join("compat/python/constraints").join(format!("{list}.txt"));
-    let versions = [std::fs::read_to_string(&requirements)?, std::fs::read_to_string(&constraints)?].concat();
+    // The environment links to the interpreter that created it.
+    let creator = format!("{} {}", base.display(), Cmd::new(&base).args(["--version"]).output()?);
+    let versions = [creator, std::fs::read_to_string(&requirements)?, std::fs::read_to_string(&constraints)?].concat();
     let dir = compat.join(format!("python-{list}"));
     let interpreter = dir.join("bin/python");
     once(&dir, &versions, || {
-        ensure!(has("python3"), "python3 is not installed");
-        ensure!(super::programs::has_venv(), "python3-venv is not installed");
-        Cmd::new("python3").args(["-m", "venv"]).args([&dir]).output()?;
+        Cmd::new(&base).args(["-m", "venv"]).args([&dir]).output()?;
         Cmd::new(&interpreter)
             .args(["-m", "pip", "install", "--quiet", "--no-compile", "--disable-pip-version-check", "-r"])
             .args([&requirements])
