@@ -120,11 +120,10 @@ def has(name, count, seconds=scenario.DEADLINE_S):
 
 def duck(location, query):
     """Asks DuckDB, whose extensions come from packages and not from its site."""
-    extensions = Path(site.getsitepackages()[0]) / "duckdb_ext/extensions"
-    config = {"extension_directory": str(extensions), "autoinstall_known_extensions": "false"}
-    with duckdb.connect(config=config) as connection:
-        connection.execute("LOAD avro")
-        connection.execute("LOAD iceberg")
+    with duckdb.connect(config={"autoinstall_known_extensions": "false"}) as connection:
+        for name in ("avro", "iceberg"):
+            package = Path(site.getsitepackages()[0]) / f"duckdb_extension_{name}"
+            connection.load_extension(str(package / f"extensions/v{duckdb.__version__}/{name}.duckdb_extension"))
         return connection.execute(query.replace("TABLE", f"iceberg_scan('{location}')")).fetchall()
 
 

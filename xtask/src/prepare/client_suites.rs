@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::cache::once;
-use super::clients;
+use super::clients::{self, interpreter};
 use super::programs::require;
 use crate::shell::{Cmd, root, target};
 
@@ -16,8 +16,8 @@ const TOXIPROXY: &str = "github.com/Shopify/toxiproxy/v2/cmd/server@v2.12.0";
 
 /// aiokafka's packages do not contain its tests. The environment variable of the same name selects a mirror.
 const AIOKAFKA_REPOSITORY: &str = "https://github.com/aio-libs/aiokafka";
-const AIOKAFKA_TAG: &str = "v0.14.0";
-const AIOKAFKA_COMMIT: &str = "672947afe85c91b7d953f0259e69837a711d3246";
+const AIOKAFKA_TAG: &str = "v0.15.0";
+const AIOKAFKA_COMMIT: &str = "d73efc8957e2179c0c6983873253ead85ca940c1";
 
 /// What a module of `compat/suites` needs.
 pub(crate) struct Installed {
@@ -27,25 +27,25 @@ pub(crate) struct Installed {
 }
 
 pub(crate) fn franz_go() -> Result<Installed> {
-    require(&["go", "ip", "python3"])?;
+    require(&["go", "ip"])?;
     let dir = target().join("compat/suites/franz-go");
     once(&dir, FRANZ_GO, || build_go_tests(&dir, FRANZ_GO, &["./pkg/kgo"]))?;
-    Ok(Installed { python: "python3".into(), dir })
+    Ok(Installed { python: interpreter(&root())?, dir })
 }
 
 pub(crate) fn sarama() -> Result<Installed> {
-    require(&["go", "ip", "python3"])?;
+    require(&["go", "ip"])?;
     let dir = target().join("compat/suites/sarama");
     once(&dir, &format!("{SARAMA} {TOXIPROXY}"), || {
         go(&dir).args(["install", TOXIPROXY]).env("GOBIN", &dir).output()?;
         build_go_tests(&dir, SARAMA, &["-tags=functional", "."])
     })?;
-    Ok(Installed { python: "python3".into(), dir })
+    Ok(Installed { python: interpreter(&root())?, dir })
 }
 
 pub(crate) fn aiokafka() -> Result<Installed> {
     // The tests create their certificates with OpenSSL and Java's keytool.
-    require(&["ip", "java", "openssl", "python3"])?;
+    require(&["ip", "java", "openssl"])?;
     let dir = target().join("compat/suites/aiokafka");
     once(&dir, AIOKAFKA_COMMIT, || {
         let repository = std::env::var("AIOKAFKA_REPOSITORY").unwrap_or_else(|_| AIOKAFKA_REPOSITORY.to_owned());
@@ -58,12 +58,12 @@ pub(crate) fn aiokafka() -> Result<Installed> {
 }
 
 pub(crate) fn tutorials() -> Result<Installed> {
-    require(&["go", "ip", "java", "javac", "mvn", "node", "npm", "pg_ctlcluster", "python3"])?;
-    Ok(Installed { python: "python3".into(), dir: target().join("compat/suites/tutorials") })
+    require(&["go", "ip", "java", "javac", "mvn", "node", "npm", "pg_ctlcluster"])?;
+    Ok(Installed { python: interpreter(&root())?, dir: target().join("compat/suites/tutorials") })
 }
 
 pub(crate) fn python_with_clients() -> Result<PathBuf> {
-    require(&["ip", "python3"])?;
+    require(&["ip"])?;
     clients::python(&root(), &target().join("compat"), "requirements")
 }
 
@@ -78,14 +78,14 @@ pub(crate) fn build_applications(dir: &Path) -> Result<()> {
     for page in ["docs/start/first-application.md", "docs/use/application-logs.md", "docs/use/flink.md"] {
         pages.push_str(&std::fs::read_to_string(root().join(page))?);
     }
-    let build = Cmd::new("python3").args(["-B", "compat/suites/pages.py"]).args([dir]).env("GOTOOLCHAIN", "local");
-    once(dir, &pages, || build.run())?;
+    let build = Cmd::new(interpreter(&root())?).args(["-B", "compat/suites/pages.py"]).args([dir]);
+    once(dir, &pages, || build.env("GOTOOLCHAIN", "local").run())?;
     build_rust("tutorial", &dir.join("rust"))
 }
 
 /// Builds the `applications` or the `tutorial` with the crates of the current commit, and puts the programs in `dir`.
 pub(crate) fn build_rust(what: &str, dir: &Path) -> Result<()> {
-    let build = Cmd::new("python3").args(["-B", "-m", "suites.rust_builds", what]).args([dir]);
+    let build = Cmd::new(interpreter(&root())?).args(["-B", "-m", "suites.rust_builds", what]).args([dir]);
     build.args([target().join("compat/suites/rust-target")]).env("PYTHONPATH", root().join("compat")).run()
 }
 
