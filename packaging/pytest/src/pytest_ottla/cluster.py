@@ -129,7 +129,7 @@ class Cluster:
         if self._process.returncode != 0:
             raise self._exit_error(output)
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
