@@ -43,7 +43,7 @@ def run_batch(workload: Workload, worker: Worker, label: str) -> Batch:
         compiling, cpu, began = worker.compiler_seconds(), worker.cpu_seconds(), time.monotonic()
     try:
         workload.drain(worker)
-    except (Failure, TimeoutError):
+    except Failure, TimeoutError:
         # The trace of a failed task says more than a timeout.
         worker.is_running(workload.connector)
         raise

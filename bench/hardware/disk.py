@@ -36,7 +36,7 @@ class Counters(NamedTuple):
     writes: float
     busy_seconds: float
 
-    def since(self, earlier: "Counters") -> "Counters":
+    def since(self, earlier: Counters) -> Counters:
         return Counters(*(now - then for now, then in zip(self, earlier, strict=True)))
 
 

@@ -69,14 +69,14 @@ class Lab:
         return max(minimum, round(amount * self.scale))
 
     @contextmanager
-    def part(self, name: str) -> Iterator["Lab"]:
+    def part(self, name: str) -> Iterator[Lab]:
         """A subdirectory, whose processes and devices end with the block. After a failure, prints their logs."""
         directory = self.directory / name
         directory.mkdir()
         with ExitStack() as cleanup:
             try:
                 yield replace(self, directory=directory, cleanup=cleanup)
-            except (Exception, SystemExit):
+            except Exception, SystemExit:
                 for log in sorted(directory.glob("*.log")):
                     lines = log.read_text(errors="replace").splitlines()[-12:]
                     print(*(f"{log.name}: {line[:300]}\n" for line in lines), sep="", end="", file=sys.stderr)

@@ -129,7 +129,7 @@ def measure(outer: Lab, system: System, seconds: int) -> tuple[list[Round], bool
         return rounds, is_warm
 
 
-def warm_up(cluster: "Cluster", clients: load.Load, seconds: int, limit: int) -> bool:
+def warm_up(cluster: Cluster, clients: load.Load, seconds: int, limit: int) -> bool:
     """Runs rounds until two in a row lower the CPU time by at most 5 % and the compilers rest, or until the limit."""
     started, costs = time.monotonic(), list[float]()
     while time.monotonic() < started + limit / 2:

@@ -76,7 +76,7 @@ class Outcome:
     details: dict[str, Any] = field(default_factory=dict)
 
     @staticmethod
-    def from_json(row: Mapping[str, Any]) -> "Outcome":
+    def from_json(row: Mapping[str, Any]) -> Outcome:
         return Outcome(row["description"], [Figure(**figure) for figure in row["figures"]], row["details"])
 
     def to_json(self) -> dict[str, Any]:

@@ -30,7 +30,7 @@ def compiler_threads(process: Path) -> list[Path]:
         try:
             if "CompilerThre" in (task / "comm").read_text():
                 threads.append(task)
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # The thread has exited.
     return threads
 

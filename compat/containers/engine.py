@@ -16,12 +16,10 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from launcher import wait_until
 
-T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
 BASE_TAR = Path(os.environ.get("OTTLA_BASE_TAR", ROOT / "target/image/debian/debian.tar"))
 BASE = "localhost/ottla-base"
@@ -75,7 +73,7 @@ def inspect(name: str, field: str) -> str:
     return podman("inspect", "--format", "{{" + field + "}}", name)
 
 
-def wait_for(what: str, condition: Callable[[], T | None], timeout: float = 90) -> T:
+def wait_for[T](what: str, condition: Callable[[], T | None], timeout: float = 90) -> T:
     return wait_until(what, condition, timeout, 0.1)
 
 

@@ -107,7 +107,7 @@ def running() -> Iterator[None]:
 def _is_ready() -> bool:
     try:
         return bool(api("/api/v1/namespaces/default/services/kubernetes"))
-    except (OSError, ApiError):
+    except OSError, ApiError:
         return False
 
 

@@ -25,7 +25,7 @@ PERIOD_SECONDS = 1
 # Pods with these names are not started, as if their machines were down.
 held: set[str] = set()
 # The Pods that exist, by UID.
-pods: dict[str, "Pod"] = {}
+pods: dict[str, Pod] = {}
 _addresses = (f"{SUBNET}.{host}" for host in itertools.cycle(range(10, 250)))
 
 

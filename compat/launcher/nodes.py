@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from .processes import ROOT, Process, Server, T, run, wait_until, write_properties
+from .processes import ROOT, Process, Server, run, wait_until, write_properties
 
 sys.path.insert(0, str(ROOT / "packaging/pytest/src"))
 from pytest_ottla import Cluster, OttlaError
@@ -41,7 +41,7 @@ class DevNode(Cluster):
         if self.nodes()[0].state == "stopped":
             raise ChildProcessError(f"the node exited: {self.log.read_text(errors='replace')[-2000:]}")
 
-    def wait_until(self, what: str, condition: Callable[[], T | None], **options: Any) -> T:
+    def wait_until[T](self, what: str, condition: Callable[[], T | None], **options: Any) -> T:
         """Fails immediately if the node exits."""
         return wait_until(what, condition, check=self.require_running, **options)
 

@@ -10,10 +10,9 @@ import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 from urllib.error import HTTPError
 
-T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
 # Only a failing test waits this long.
 TIMEOUT_S = float(os.environ.get("OTTLA_PIPELINE_TIMEOUT", "300"))
@@ -31,7 +30,7 @@ class HttpError(Failure, OSError):
         self.status, self.body = status, body
 
 
-def wait_until(
+def wait_until[T](
     what: str,
     condition: Callable[[], T | None],
     seconds: float = TIMEOUT_S,
@@ -150,7 +149,7 @@ class Process:
         if not self.is_running():
             raise self.failure()
 
-    def wait_until(self, what: str, condition: Callable[[], T | None], **options: Any) -> T:
+    def wait_until[T](self, what: str, condition: Callable[[], T | None], **options: Any) -> T:
         """Fails immediately if the program exits."""
         return wait_until(what, condition, check=self.require_running, **options)
 

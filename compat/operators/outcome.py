@@ -70,7 +70,7 @@ class Outcome:
         file.write_text("".join(json.dumps(asdict(result)) + "\n" for result in self.results.values()))
 
     @staticmethod
-    def load(file: Path) -> "Outcome":
+    def load(file: Path) -> Outcome:
         outcome = Outcome()
         for line in file.read_text().splitlines():
             outcome.add(Result(**json.loads(line)))

@@ -56,7 +56,7 @@ class Plan:
     partitions: tuple[Partition, ...]
     steps: tuple[Step, ...]
 
-    def only(self, names: list[str]) -> "Plan":
+    def only(self, names: list[str]) -> Plan:
         """Omits the histories of all other partitions."""
         partitions = tuple(p for p in self.partitions if p.name in names or p.is_internal)
         return replace(self, partitions=partitions, steps=tuple(s for s in self.steps if s.partition in ("", *names)))

@@ -205,5 +205,5 @@ def of_source(column: Column, value: Any, settings: Settings) -> object:
 def of_target(column: Column, value: Any, settings: Settings) -> object:
     try:
         return normalize(column, value, settings)
-    except (ValueError, TypeError, ArithmeticError, KeyError, AttributeError):
+    except ValueError, TypeError, ArithmeticError, KeyError, AttributeError:
         return Unreadable(repr(value))

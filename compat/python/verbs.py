@@ -5,7 +5,7 @@ import os
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from confluent_kafka import ElectionType, KafkaException
@@ -13,8 +13,6 @@ from confluent_kafka.admin import AdminClient
 from launcher import wait_until
 
 PATIENCE_S = 120
-
-T = TypeVar("T")
 
 
 def serve(verbs: Mapping[str, Callable[[], str | None]]) -> NoReturn:
@@ -31,7 +29,7 @@ def serve(verbs: Mapping[str, Callable[[], str | None]]) -> NoReturn:
     os._exit(0)
 
 
-def until(what: str, attempt: Callable[[], T]) -> T:
+def until[T](what: str, attempt: Callable[[], T]) -> T:
     """Repeats an attempt until it returns a true value without a client error."""
     return wait_until(what, attempt, PATIENCE_S, 0.03, (KafkaException,))
 

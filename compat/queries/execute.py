@@ -199,7 +199,7 @@ class Run:
         if text := pull_difference(query, actual, expected, open_windows):
             raise Mismatch(f"pull query on {query.name}: {text}")
 
-    def attempt(self, action: Callable[["Run"], None]) -> None:
+    def attempt(self, action: Callable[[Run], None]) -> None:
         """Records a failure instead of raising it, so that the other pipelines continue."""
         try:
             if self.failure is None:

@@ -57,7 +57,7 @@ class Node:
     def is_running(self) -> bool:
         try:
             return "(zombie)" not in Path(f"/proc/{self.pid()}/status").read_text()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return False
 
     def start(self) -> None:

@@ -239,7 +239,7 @@ class Voided(Closed):
 
 
 class Tree(Closed):
-    children: list["Tree"]
+    children: list[Tree]
 
 
 EVENTS = [{"k": "refund", "n": 9}, {"k": "refund", "n": 9.75}, {"k": "paid", "n": 9}]

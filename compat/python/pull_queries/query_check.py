@@ -73,7 +73,7 @@ def check(node: SqlNode, database: duckdb.DuckDBPyConnection, query: Query) -> C
     relation, result, source = database.sql(query.for_duckdb()), node.query(query.for_ottla()), query.source
     if result.names != [name.upper() for name in relation.columns]:
         raise Failure(f"Ottla has the columns {result.names}, DuckDB has {relation.columns}")
-    compare(query, [list(map(typed, row, result.types)) for row in result.rows], relation.fetchall())
+    compare(query, [list(map(typed, row, result.types, strict=True)) for row in result.rows], relation.fetchall())
     if not query.has_from:
         return Counter({"rows": len(result.rows)})
     reads_all = query.limit is None and not any(name in query.text.partition(" WHERE ")[2] for name in METADATA)

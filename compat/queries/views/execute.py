@@ -97,7 +97,7 @@ class Run:
                         raise Mismatch(f"after round {number}, {label} {text}") from None
                 time.sleep(POLL_INTERVAL_S)
 
-    def attempt(self, action: Callable[["Run"], object], server: SqlServer) -> None:
+    def attempt(self, action: Callable[[Run], object], server: SqlServer) -> None:
         """Records the first failure instead of raising it, so that the other seeds continue."""
         try:
             action(self)

@@ -55,7 +55,7 @@ class Relation:
     # False for an undeclared topic, whose * also has columns for the record.
     allows_star: bool = True
 
-    def aliased(self, alias: str) -> "From":
+    def aliased(self, alias: str) -> From:
         scope = [Column(f"{alias}.{column.sql}", column.type, column.role) for column in self.columns]
         sql = f"({self.sql}) AS {alias}" if self.is_query else f"{self.sql} {alias}"
         return From(sql, scope, self.rows, star=self.columns if self.allows_star else ())

@@ -60,7 +60,7 @@ class Oracle:
             sql = f"{with_clause}SELECT * FROM ({sql})" if with_clause else sql
         try:
             count, *numbers = self.rows(f"SELECT COUNT(*){largest} FROM ({sql})")[0]
-        except (duckdb.OutOfRangeException, duckdb.NotImplementedException):
+        except duckdb.OutOfRangeException, duckdb.NotImplementedException:
             return None
         return None if any(number and number > MAX_NUMBER for number in numbers) else int(count)
 
@@ -92,14 +92,16 @@ def difference(columns: Sequence[Column], actual: Sequence[Sequence[Any]], expec
     def exact_part(row: Row) -> Row:
         return tuple(value for value, of in zip(row, types, strict=True) if of != Type.AVERAGE)
 
-    got, wanted = (Counter(tuple(map(normalized, row, types)) for row in rows) for rows in (actual, expected))
+    got, wanted = (
+        Counter(tuple(map(normalized, row, types, strict=True)) for row in rows) for rows in (actual, expected)
+    )
     missing, extra = wanted - got, got - wanted
     candidates = defaultdict(list)
     for row in missing:
         candidates[exact_part(row)].append(row)
     for row in extra:
         for other in candidates[exact_part(row)]:
-            if all(map(is_close, row, other)):
+            if all(map(is_close, row, other, strict=True)):
                 matched = min(extra[row], missing[other])
                 extra[row] -= matched
                 missing[other] -= matched
