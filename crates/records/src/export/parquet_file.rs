@@ -61,7 +61,7 @@ fn field(column: &Column) -> Result<TypePtr> {
         ColumnType::Integer => of(Physical::INT64, None),
         ColumnType::Decimal { scale } => {
             let (scale, precision) = (scale.cast_signed(), PRECISION.cast_signed());
-            of(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Decimal { scale, precision }))
+            of(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
                 .with_length(DECIMAL_BYTES as i32)
                 .with_precision(precision)
                 .with_scale(scale)
@@ -69,10 +69,8 @@ fn field(column: &Column) -> Result<TypePtr> {
         ColumnType::Double => of(Physical::DOUBLE, None),
         ColumnType::Text => of(Physical::BYTE_ARRAY, Some(LogicalType::String)),
         ColumnType::Date => of(Physical::INT32, Some(LogicalType::Date)),
-        ColumnType::Time => of(Physical::INT64, Some(LogicalType::Time { is_adjusted_to_u_t_c: false, unit })),
-        ColumnType::Timestamp { is_utc } => {
-            of(Physical::INT64, Some(LogicalType::Timestamp { is_adjusted_to_u_t_c: is_utc, unit }))
-        }
+        ColumnType::Time => of(Physical::INT64, Some(LogicalType::time(false, unit))),
+        ColumnType::Timestamp { is_utc } => of(Physical::INT64, Some(LogicalType::timestamp(is_utc, unit))),
     };
     builder.with_repetition(Repetition::OPTIONAL).build().map(Arc::new)
 }

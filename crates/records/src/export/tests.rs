@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use ottla_env::diagnostic::Diagnostic;
 use ottla_schemas::SchemaType;
+use parquet::basic::{ColumnOrder, SortOrder};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::Field;
 
@@ -41,6 +42,18 @@ fn a_parquet_column_has_the_type_that_holds_all_values() {
         let (found, warned) = round_trip(values, declared);
         assert_eq!((found, warned.len()), (expected, warnings), "{values}");
     }
+}
+
+/// Polars 1.41 rejects a whole file whose footer has the newer `IEEE_754_TOTAL_ORDER`. The sinks use the same writer.
+#[test]
+fn a_floating_point_column_has_the_sort_order_that_all_readers_know() {
+    let (mut rows, mut file) = (std::iter::once(Ok(vec![Tree::parse("0.5").unwrap()])), Vec::<u8>::new());
+    let column = column::Column::new("v".to_owned(), Some(ColumnType::Double));
+    parquet_file::write(&[column], &mut rows, &mut file).unwrap();
+    let reader = SerializedFileReader::new(Bytes::from(file)).unwrap();
+    let footer = reader.metadata().file_metadata();
+    assert_eq!(footer.schema_descr().column(0).physical_type(), parquet::basic::Type::DOUBLE);
+    assert_eq!(footer.column_order(0), ColumnOrder::TYPE_DEFINED_ORDER(SortOrder::SIGNED));
 }
 
 #[test]
