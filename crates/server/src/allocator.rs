@@ -1,30 +1,29 @@
 //! The memory allocator of the process.
 
-use std::ffi::{c_int, c_long};
+use std::ffi::c_long;
+
+use mimalloc::sys::mi_option_purge_delay;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// `mi_option_purge_delay`, for which the bindings have no constant: how long freed pages stay resident.
-const PURGE_DELAY: c_int = 15;
 const SHORT_DELAY_MS: c_long = 5;
 #[cfg(any(feature = "connect", feature = "sql"))]
 const SERVICE_DELAY_MS: c_long = 100;
 const SMALL_LIMIT_BYTES: u64 = 1 << 30;
 
-// SAFETY: These are the declarations of `mimalloc.h`. The functions check the option's number, and access one integer.
-#[allow(unsafe_code, reason = "declares functions of mimalloc")]
-unsafe extern "C" {
-    safe fn mi_option_set_default(option: c_int, value: c_long);
-    #[cfg(test)]
-    safe fn mi_option_get(option: c_int) -> c_long;
+/// Sets how long freed pages stay resident, unless the operator has chosen the delay.
+fn set_purge_delay(delay_ms: c_long) {
+    if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
+        mimalloc::option_set(mi_option_purge_delay, delay_ms);
+    }
 }
 
 /// Returns freed pages to the kernel sooner if a process with SQL queries has little memory. With the default delay,
 /// the pages that busy queries have freed can double the resident size.
 pub(crate) fn fit_queries(limit_bytes: u64) {
     if limit_bytes <= SMALL_LIMIT_BYTES {
-        mi_option_set_default(PURGE_DELAY, SHORT_DELAY_MS);
+        set_purge_delay(SHORT_DELAY_MS);
     }
 }
 
@@ -39,7 +38,7 @@ pub(crate) fn fit_views(limit_bytes: Option<u64>) {
 /// Returns freed pages to the kernel sooner in a process whose buffers are large and short-lived.
 #[cfg(any(feature = "connect", feature = "sql"))]
 pub(crate) fn fit_service() {
-    mi_option_set_default(PURGE_DELAY, SERVICE_DELAY_MS);
+    set_purge_delay(SERVICE_DELAY_MS);
 }
 
 #[cfg(test)]
@@ -50,7 +49,7 @@ mod tests {
     fn only_a_small_limit_shortens_the_purge_delay() {
         for (limit_bytes, delay_ms) in [(2 << 30, 1_000), (512 << 20, SHORT_DELAY_MS)] {
             fit_queries(limit_bytes);
-            assert_eq!(mi_option_get(PURGE_DELAY), delay_ms);
+            assert_eq!(mimalloc::option_get(mi_option_purge_delay), delay_ms);
         }
     }
 }
