@@ -11,6 +11,7 @@
 //! indentation do not matter, and the place must be the only one in the file.
 
 use std::collections::BTreeMap;
+use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -47,21 +48,15 @@ fn tree() -> Result<PathBuf> {
 /// Gives a new target directory the dependencies that the debug build has compiled. They are the same, and take many
 /// minutes.
 fn share_dependencies(build: &Path) -> Result<()> {
-    let (from, to) = (target().join("debug"), build.join("debug"));
-    if to.exists() || !from.join("deps").exists() {
+    let (from, to) = (target().join("debug/build"), build.join("debug/build"));
+    if to.exists() || !from.exists() {
         return Ok(());
     }
-    std::fs::create_dir_all(to.join("deps"))?;
-    // Cargo changes these files in place.
-    Cmd::new("cp").args(["--archive"]).args([from.join(".fingerprint"), from.join("build")]).args([&to]).output()?;
-    for file in std::fs::read_dir(from.join("deps"))? {
-        let (path, name) = file.map(|file| (file.path(), file.file_name().to_string_lossy().into_owned()))?;
-        let is_library = [".rlib", ".rmeta", ".so"].iter().any(|end| name.ends_with(end));
-        if is_library && !name.starts_with("libottla") {
-            std::fs::hard_link(path, to.join("deps").join(name))?;
-        }
-    }
-    Ok(())
+    std::fs::create_dir_all(&to)?;
+    let mut packages = std::fs::read_dir(from)?.collect::<Result<Vec<_>, _>>()?;
+    packages.retain(|package| !package.file_name().to_string_lossy().starts_with("ottla"));
+    // Hard links would be wrong, because Cargo changes some of the files in place.
+    Cmd::new("cp").args(["--archive"]).args(packages.iter().map(DirEntry::path)).args([to]).output().map(drop)
 }
 
 /// Every file that has planted bugs, with all its patches applied.

@@ -37,7 +37,8 @@ pub const QUICK_STREAMS_GROUPS: &[(&str, &str)] = &[
 
 /// The `ottla` binary: that of the variable `OTTLA_BIN`, or that of the same build.
 pub fn binary() -> Option<PathBuf> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
+    // Cargo puts a test executable into `target/PROFILE/build/PACKAGE/HASH/out`.
+    let built = || Some(std::env::current_exe().ok()?.ancestors().nth(4)?.with_file_name("ottla"));
     std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
 }
 

@@ -227,19 +227,15 @@ pub(crate) async fn delete_expired(
 mod tests {
     use ottla_client::admin::NewTopic;
     use ottla_client::{ClientConfig, Producer, ProducerConfig, ProducerRecord, state_topic};
-    use ottla_testkit::process::{Program, Server};
+    use ottla_testkit::process::Server;
 
     use super::*;
 
     #[test]
     fn records_are_deleted_only_from_the_topic_with_which_the_task_started() {
-        let built = std::env::current_exe().unwrap().with_file_name("../ottla");
-        let binary = std::env::var_os("OTTLA_BIN").map_or(built, Into::into);
-        if !ottla_env::fs::exists(&binary) {
-            return println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-        }
+        let Some(program) = ottla_testkit::fixture::ottla() else { return };
         ottla_env::task::Runtime::new(2).unwrap().block_on(async {
-            let mut server = Server::new(Program::Ottla(binary), &[]).await.unwrap();
+            let mut server = Server::new(program, &[]).await.unwrap();
             server.start().await.unwrap();
             server.ready().await;
             let config = ClientConfig { bootstrap_servers: vec![server.address().to_string()], ..Default::default() };
