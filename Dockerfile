@@ -1,6 +1,6 @@
 # Builds the image from source: docker build -t ottla .
 # The binary links to the C library of BUILDER, so BASE must not be an older Debian release.
-ARG BUILDER=rust:1.95-slim-bookworm
+ARG BUILDER=rust:1.100-slim-bookworm
 ARG BASE=debian:trixie-slim
 
 FROM ${BUILDER} AS build

@@ -11,7 +11,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   CARGO_INCREMENTAL: "0"
   XTASK_STRICT: "1"
 
@@ -23,7 +23,7 @@ jobs:
         shard: [1, 2, 3, 4]
     runs-on: ${{ vars.DEEP_RUNNER || 'ubuntu-24.04' }}
     container:
-      image: rust:1.95-bookworm # has the servers that xtask/src/prepare/server_versions.rs pins
+      image: rust:1.100-bookworm # has the servers that xtask/src/prepare/server_versions.rs pins
       # The test of the systemd units needs the memory controller, which a private cgroup namespace does not delegate.
       options: --privileged --init --shm-size=2g --cgroupns=host
       volumes: # test-machine empties these
@@ -37,11 +37,11 @@ jobs:
       - uses: ./.github/actions/test-machine
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - name: Download the data of earlier releases
         # A release must not skip this test.
         if: vars.RELEASED_DATA_URL != '' || github.ref_type == 'tag'

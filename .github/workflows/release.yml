@@ -13,7 +13,7 @@ defaults:
     shell: bash # enables pipefail
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   XTASK_STRICT: "1" # incomplete license notices are an error
 
 jobs:

@@ -10,14 +10,14 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   linux:
     runs-on: ubuntu-24.04
     # No test may be skipped, and some mount file systems and create namespaces.
     container:
-      image: rust:1.95-bookworm # has the servers that xtask/src/prepare/server_versions.rs pins
+      image: rust:1.100-bookworm # has the servers that xtask/src/prepare/server_versions.rs pins
       options: --privileged --init --shm-size=2g
       volumes: # test-machine empties these
         - /usr/local/lib/android:/unused/android

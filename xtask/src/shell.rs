@@ -16,7 +16,7 @@ pub(crate) const BENCH: &str = "bench/Cargo.toml";
 pub(crate) const CLIPPY: &str = "clippy-driver";
 
 /// The minor version of Rust in `.github/workflows`, whose Clippy reports no warning.
-const TESTED_RUST: u32 = 95;
+const TESTED_RUST: u32 = 100;
 
 /// How long output is read after a process has ended. A descendant that survives it can keep a pipe open.
 const DRAIN_LIMIT: Duration = Duration::from_secs(10);

@@ -155,7 +155,7 @@ pub fn plan(facts: &Facts, policy: &Policy, goes_on: bool) -> Plan {
 pub fn plan_with_configs(facts: &Facts, policy: &Policy, goes_on: bool, configs: &BTreeMap<i32, Values>) -> Plan {
     let mismatches = mismatch::find(configs);
     // Skip the comparison for each candidate move if all brokers match.
-    let mut planning = Planning::new(facts, policy, Some(configs).filter(|_| !mismatches.is_empty()));
+    let mut planning = Planning::new(facts, policy, (!mismatches.is_empty()).then_some(configs));
     let notes = mismatches
         .iter()
         .map(|found| format!("{found}. Replicas are not moved between brokers whose configurations differ"));

@@ -142,7 +142,7 @@ fn topics_and_groups_go_on_in_the_other_cluster() {
         for n in 0..250 {
             let value = n.to_string();
             let headers = [("n", Some(value.as_bytes())), ("none", None)];
-            let value = Some(value.as_bytes()).filter(|_| n != 7);
+            let value = (n != 7).then_some(value.as_bytes());
             let record = ProducerRecord {
                 topic: "orders",
                 key: Some(b"k"),

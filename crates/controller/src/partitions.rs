@@ -235,7 +235,7 @@ pub(crate) fn broker_is_outdated(view: &View<'_>, broker: i32) -> Vec<MetadataRe
         let mut change = change(view, topic, id, partition, &others);
         change.target_isr.retain(|r| *r != broker);
         change.unclean_shutdown = Some(broker);
-        change.outdated = Some(broker).filter(|_| !may_elect_any_log(view, topic, id, partition));
+        change.outdated = (!may_elect_any_log(view, topic, id, partition)).then_some(broker);
         change.build().map(MetadataRecord::from)
     })
 }

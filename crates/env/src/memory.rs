@@ -230,7 +230,7 @@ impl Pool {
 
     fn try_count(&self, bytes: usize, limit: usize) -> bool {
         let add = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= limit);
-        let count = || self.0.used.fetch_update(Ordering::SeqCst, Ordering::SeqCst, add).is_ok();
+        let count = || self.0.used.try_update(Ordering::SeqCst, Ordering::SeqCst, add).is_ok();
         let Some(parent) = &self.0.parent else { return count() };
         if add(self.used()).is_none() || !parent.try_count(bytes, parent.limit()) {
             return false;

@@ -157,6 +157,7 @@ impl Users {
     }
 
     /// Finds the sender of a request.
+    #[expect(clippy::result_large_err, reason = "the error is a response, and is sent at once")]
     pub(crate) async fn admit(&self, address: IpAddr, path: &str, headers: &HeaderMap) -> Result<Admitted, Refused> {
         let is_open = |open: &String| open.strip_suffix('*').map_or(path == open, |start| path.starts_with(start));
         if self.open_paths.iter().any(is_open) {

@@ -51,7 +51,7 @@ impl Listener {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let host = if host.is_empty() { ALL } else { host };
         let listener = Self { is_secure, host: host.to_owned(), port: port.parse().ok()? };
-        Some(listener).filter(|_| is_secure || scheme.eq_ignore_ascii_case("http"))
+        (is_secure || scheme.eq_ignore_ascii_case("http")).then_some(listener)
     }
 
     /// Whether it has all addresses of the machine, so that its host names none of them.

@@ -119,6 +119,7 @@ struct Shared<H> {
 impl<H: Handler> Shared<H> {
     /// Finds the sender of a request; without users it is the client of the connection. The error is the response to a
     /// request that the handler does not get.
+    #[expect(clippy::result_large_err, reason = "the error is a response, and is sent at once")]
     async fn admit(
         &self,
         peer: IpAddr,

@@ -378,7 +378,7 @@ impl LogDir {
         self.flushed_bytes.fetch_add(bytes, Ordering::Relaxed);
         // These bytes may not be among the covered ones. Then the flusher only runs earlier than necessary.
         let rest = |together: u64| Some(together.saturating_sub(bytes));
-        let _always = self.synced_together.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest);
+        let _always = self.synced_together.try_update(Ordering::Relaxed, Ordering::Relaxed, rest);
     }
 
     /// Unflushed bytes of the logs in this directory, and whether they are too many.

@@ -80,7 +80,7 @@ async fn create(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
         }
         Err(code) => {
             cx.count_error(code);
-            let named = Some(requester).filter(|_| cx.version >= REQUESTER_SINCE);
+            let named = (cx.version >= REQUESTER_SINCE).then_some(requester);
             cx.answer(&CreateDelegationTokenResponse {
                 error_code: code.code(),
                 principal_type: owner.0,

@@ -114,7 +114,7 @@ mod tests {
             for (key, expected) in keys.into_iter().zip(expected) {
                 let partition = |partitioner| required_partition(partitioner, Some(key.as_bytes()), 1009);
                 assert_eq!(partition(fixed), Some(expected));
-                assert_eq!(partition(random), Some(expected).filter(|_| random != ConsistentRandom || !key.is_empty()));
+                assert_eq!(partition(random), (random != ConsistentRandom || !key.is_empty()).then_some(expected));
                 assert_eq!(partition(Random), None);
             }
             assert_eq!([fixed, random].map(|which| required_partition(which, None, 1009)), [Some(expected[0]), None]);

@@ -176,7 +176,7 @@ impl Shared {
 
     async fn send(&self, report: &Report, known: Option<u64>) -> Result<Answer, Error> {
         let (options, is_joining) = (&self.options, report.epoch == JOIN);
-        let owned = Some(&report.owned).filter(|_| known != Some(report.acknowledgements));
+        let owned = (known != Some(report.acknowledgements)).then_some(&report.owned);
         let rack = self.coordinator.cluster().config().client_rack.as_str();
         let request = StreamsGroupHeartbeatRequest {
             group_id: &options.group_id,

@@ -64,7 +64,7 @@ impl Context {
             trace,
             worker_id: self.worker_id.clone(),
             generation: self.role.borrow().generation,
-            version: Some(VERSION.to_owned()).filter(|_| state != UnitState::Unassigned),
+            version: (state != UnitState::Unassigned).then(|| VERSION.to_owned()),
             failures: self.failures.last(unit),
             diagnostics: self.journal.own_diagnostics(unit),
             stalled: (state == UnitState::Failed).then_some(is_stalled),

@@ -75,7 +75,7 @@ impl SourceTask for Generator {
             };
             time::sleep_until(self.due).await;
             let wanted = if self.settings.max_interval > 0 { 1 } else { BATCH };
-            let end = self.settings.iterations.map_or(i64::MAX, |all| all).min(number.saturating_add(wanted));
+            let end = self.settings.iterations.unwrap_or(i64::MAX).min(number.saturating_add(wanted));
             if number >= end {
                 // The worker would start a task that ends.
                 return std::future::pending().await;

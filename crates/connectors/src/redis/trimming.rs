@@ -56,7 +56,7 @@ fn gap(stream: &Reply, group: &Reply) -> Option<(u64, u64)> {
 }
 
 fn field<'r>(reply: &'r Reply, name: &str) -> Option<&'r Reply> {
-    reply.as_sequence()?.chunks_exact(2).find(|pair| pair.first().and_then(text) == Some(name))?.last()
+    reply.as_sequence()?.as_chunks().0.iter().find(|[key, _]| text(key) == Some(name)).map(|[_, value]| value)
 }
 
 fn number(reply: &Reply, name: &str) -> Option<i64> {

@@ -48,7 +48,7 @@ fn text(reply: &Reply) -> String {
 
 /// Texts that follow each other in pairs.
 fn pairs(elements: &[Reply]) -> impl Iterator<Item = (String, String)> {
-    elements.chunks_exact(2).filter_map(|pair| Some((text(pair.first()?), text(pair.get(1)?))))
+    elements.as_chunks().0.iter().map(|[name, value]| (text(name), text(value)))
 }
 
 /// Fails with the first error that says nothing about a key, as that of a server that starts. A key that has another
@@ -103,11 +103,10 @@ impl Values {
         let heads = connection.ask(commands).await?;
         check(&heads)?;
         let heads: Vec<(i64, String)> = heads
-            .chunks_exact(2)
-            .map(|head| {
-                let ttl = if let Some(Reply::Int(ttl)) = head.first() { *ttl } else { -1 };
-                (ttl, head.get(1).map(text).unwrap_or_default())
-            })
+            .as_chunks()
+            .0
+            .iter()
+            .map(|[ttl, kind]| (if let Reply::Int(ttl) = ttl { *ttl } else { -1 }, text(kind)))
             .collect();
         let mut commands = Vec::new();
         let queries: Vec<_> = heads.iter().map(|(_, kind)| query(kind)).collect();

@@ -347,7 +347,7 @@ impl Store {
 
     /// Reads the writes of other brokers periodically. The tasks that depend on the store report its errors.
     pub(super) async fn follow(self: Arc<Self>, node_id: i32) {
-        for tick in 1_u64.. {
+        for tick in 1..=u64::MAX {
             time::sleep(TICK).await;
             let _ = self.refresh().await;
             let image = Arc::clone(&self.images.borrow());

@@ -125,9 +125,9 @@ impl SnappyWriter {
             let block = std::mem::take(&mut self.pending);
             self.write_block(&block)?;
         }
-        let blocks = rest.chunks_exact(BLOCK_BYTES);
-        self.pending.extend_from_slice(blocks.remainder());
-        blocks.into_iter().try_for_each(|block| self.write_block(block))
+        let (blocks, remainder) = rest.as_chunks::<BLOCK_BYTES>();
+        self.pending.extend_from_slice(remainder);
+        blocks.iter().try_for_each(|block| self.write_block(block))
     }
 
     fn write_block(&mut self, block: &[u8]) -> Result<(), snap::Error> {

@@ -117,7 +117,7 @@ impl File<'_> {
                     true => "the file is not valid JSON; --format json shows why",
                     false => "the file is not a table; if it should be, --format csv shows why",
                 };
-                self.lines(Some(note).filter(|_| !sample.has_entries()), check)
+                self.lines((!sample.has_entries()).then_some(note), check)
             }
             Err(error) if sample.has_entries() => Err(self.propose_lines(error, check)),
             outcome => outcome,

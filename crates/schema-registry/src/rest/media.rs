@@ -37,7 +37,7 @@ pub(super) fn decoded(body: &[u8]) -> Cow<'_, [u8]> {
         [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
         _ => return Cow::Borrowed(body),
     };
-    let units = bytes.chunks_exact(2).map(|unit| read([unit[0], unit[1]]));
+    let units = bytes.as_chunks().0.iter().copied().map(read);
     Cow::Owned(char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect::<String>().into())
 }
 

@@ -58,7 +58,7 @@ fn confluent_names_are_added() {
                 ("kafka_server_raftmetrics_current_vote", "kafka_server_raft_metrics_current_vote", 1.0),
             ] {
                 assert_eq!(all.get(strimzi), Some(&value), "{strimzi}");
-                assert_eq!(all.get(confluent), Some(&value).filter(|_| names == "confluent"), "{confluent}");
+                assert_eq!(all.get(confluent), (names == "confluent").then_some(&value), "{confluent}");
             }
             let connections = all.get(r#"kafka_server_socketservermetrics_connection_count{listener="CONTROLLER"}"#);
             assert_eq!(connections, (names == "confluent").then_some(&0.0));

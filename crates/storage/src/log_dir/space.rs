@@ -22,7 +22,7 @@ impl LogDir {
     #[inline]
     pub(crate) fn claim_space(&self, bytes: u64, purpose: impl FnOnce() -> SpaceUse) -> Result<(), StorageError> {
         let rest = |allowance: u64| allowance.checked_sub(bytes).filter(|_| allowance != UNLIMITED);
-        match self.allowance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
+        match self.allowance.try_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
             Ok(_) | Err(UNLIMITED) => Ok(()),
             Err(_) => self.measure_and_claim(bytes, purpose()),
         }

@@ -99,7 +99,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for SlidingAggrega
     }
 
     fn cached_store(&self) -> Option<&str> {
-        Some(self.store.name()).filter(|_| self.emit == EmitStrategy::OnWindowUpdate)
+        (self.emit == EmitStrategy::OnWindowUpdate).then(|| self.store.name())
     }
 
     fn emit(&mut self, state: &mut TaskState, node: usize, update: &Update) -> Result<(), BoxError> {

@@ -64,8 +64,7 @@ fn a_thread_is_replaced_and_its_record_processed_once() {
         let builder = StreamsBuilder::new();
         let lines = builder.stream::<String, String>("lines");
         let counts = lines.group_by_key().count().to_stream().peek(move |_, count| {
-            if count == Some(&3)
-                && fails.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_sub(1)).is_ok()
+            if count == Some(&3) && fails.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_sub(1)).is_ok()
             {
                 panic!("three is too much");
             }

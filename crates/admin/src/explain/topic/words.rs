@@ -130,7 +130,7 @@ fn content(facts: &Facts) -> Vec<String> {
     let count = sum(Partition::records);
     let without_leader: Vec<i32> = facts.partitions.iter().filter(|p| p.leader < 0).map(|p| p.number).collect();
     let not_known = format!("The contents of {} are unknown because there is no leader.", partitions(&without_leader));
-    let not_known = Some(not_known).filter(|_| !without_leader.is_empty());
+    let not_known = (!without_leader.is_empty()).then_some(not_known);
     if count == 0 {
         return vec![not_known.unwrap_or_else(|| "It has no records.".to_owned())];
     }

@@ -90,7 +90,7 @@ impl Stalls {
     /// Checks that the brokers respond, and that the partitions of a sink have leaders.
     pub(super) async fn probe(&self, cluster: Cluster) -> Infallible {
         if self.timeout.is_zero() {
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
         loop {
             time::sleep((self.timeout / 3).clamp(CHECK_INTERVAL, PROBE_INTERVAL)).await;

@@ -257,7 +257,7 @@ impl<'c> Changes<'c> {
             Some(EventType::TRANSACTION_PAYLOAD_EVENT) => self.tracker.unpack(),
             Some(EventType::ROWS_QUERY_EVENT) => {
                 let query: mysql_async::binlog::events::RowsQueryEvent<'_> = event.read_event()?;
-                self.query = Some(query.query().into_owned()).filter(|_| self.settings.has_query);
+                self.query = self.settings.has_query.then(|| query.query().into_owned());
             }
             Some(EventType::INCIDENT_EVENT) => {
                 self.report_loss(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Field as ConnectField, Schema as ConnectSchema, Type as ConnectType};
-use parquet::basic::{LogicalType, Repetition, TimeUnit, Type as Physical};
+use parquet::basic::{DecimalType, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::errors::Result as ParquetResult;
 use parquet::schema::types::{Type as Parquet, TypePtr};
 
@@ -66,7 +66,7 @@ fn member(column: &Field) -> ParquetResult<TypePtr> {
         kind => {
             let (physical, logical, len) = primitive(kind);
             let mut builder = Parquet::primitive_type_builder(&column.name, physical);
-            if let Some(LogicalType::Decimal { scale, precision }) = logical {
+            if let Some(LogicalType::Decimal(DecimalType { scale, precision })) = logical {
                 builder = builder.with_scale(scale).with_precision(precision);
             }
             let builder = builder.with_id(Some(column.id)).with_repetition(repetition).with_logical_type(logical);
@@ -86,7 +86,7 @@ fn primitive(kind: &Type) -> (Physical, Option<LogicalType>, Option<usize>) {
         Type::Float => (Physical::FLOAT, None, None),
         Type::Double => (Physical::DOUBLE, None, None),
         Type::Decimal { precision, scale } => {
-            let logical = LogicalType::Decimal { scale: scale.cast_signed(), precision: precision.cast_signed() };
+            let logical = LogicalType::decimal(scale.cast_signed(), precision.cast_signed());
             let (physical, len) = match precision {
                 ..=9 => (Physical::INT32, None),
                 ..=18 => (Physical::INT64, None),
@@ -95,10 +95,8 @@ fn primitive(kind: &Type) -> (Physical, Option<LogicalType>, Option<usize>) {
             (physical, Some(logical), len)
         }
         Type::Date => (Physical::INT32, Some(LogicalType::Date), None),
-        Type::Time => (Physical::INT64, Some(LogicalType::Time { is_adjusted_to_u_t_c: false, unit }), None),
-        Type::Timestamp { has_zone } => {
-            (Physical::INT64, Some(LogicalType::Timestamp { is_adjusted_to_u_t_c: *has_zone, unit }), None)
-        }
+        Type::Time => (Physical::INT64, Some(LogicalType::time(false, unit)), None),
+        Type::Timestamp { has_zone } => (Physical::INT64, Some(LogicalType::timestamp(*has_zone, unit)), None),
         Type::String => (Physical::BYTE_ARRAY, Some(LogicalType::String), None),
         Type::Uuid => (Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Uuid), Some(16)),
         Type::Fixed(len) => (Physical::FIXED_LEN_BYTE_ARRAY, None, Some(*len)),

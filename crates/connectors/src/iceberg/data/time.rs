@@ -19,7 +19,7 @@ pub(super) fn time(text: &str) -> Option<i64> {
 
 /// Microseconds since the Unix epoch of a local time in UTC.
 fn us(local: DateTime) -> Option<i64> {
-    Some(local.to_zoned(TimeZone::UTC).ok()?.timestamp().as_microsecond())
+    Some(local.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_microsecond())
 }
 
 /// Microseconds since the Unix epoch, of a text such as `2026-12-22T10:11:12+01:00`. A text without an offset is in

@@ -206,7 +206,7 @@ mod tests {
         ];
         for (precision, scale, mapping, expected) in cases {
             let schema = kind(precision, scale, mapping);
-            let found = Some(schema.kind.clone()).filter(|_| schema.logical().is_none());
+            let found = schema.logical().is_none().then(|| schema.kind.clone());
             assert_eq!(found, expected, "{precision} {scale:?} {mapping:?}");
         }
         assert_eq!(kind(0, None, Never).logical(), Some(Logical::Decimal { scale: MOST_SCALE }));

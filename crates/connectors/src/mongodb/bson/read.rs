@@ -38,7 +38,7 @@ impl Bson {
     /// Reads a date with or without a time, which is in UTC unless the text says more. `None` for another text.
     pub(in crate::mongodb) fn date_of(text: &str) -> Option<Self> {
         date_time(text).or_else(|| {
-            let moment = text.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok()?;
+            let moment = text.parse::<DateTime>().ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
             Some(Self::DateTime(moment.timestamp().as_millisecond()))
         })
     }
@@ -238,7 +238,7 @@ fn object_id(text: &str) -> Option<Bson> {
 /// A date with or without a time; `None` for another text.
 fn date_time(text: &str) -> Option<Bson> {
     let moment = if text.len() == "1970-01-01".len() {
-        text.parse::<Date>().ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp()
+        text.parse::<Date>().ok()?.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp()
     } else {
         text.parse::<JiffTimestamp>().ok()?
     };

@@ -1,7 +1,7 @@
 //! [`Zone`]: the time zone of directories and of scheduled rotations.
 
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 
 /// The time zone of directories and of scheduled rotations.
 #[derive(Debug, Clone)]
@@ -26,8 +26,8 @@ impl Zone {
 
     /// The next of the times that lie a multiple of `interval_ms` after midnight; midnight is always one.
     pub(super) fn next_rotation(&self, now_ms: i64, interval_ms: i64) -> i64 {
-        let now = moment(now_ms).to_zoned(self.0.clone());
-        let midnight = |day: &Zoned| Some(day.start_of_day().ok()?.timestamp().as_millisecond());
+        let now = moment(now_ms).to_zoned_datetime(self.0.clone());
+        let midnight = |day: &ZonedDateTime| Some(day.start_of_day().ok()?.timestamp().as_millisecond());
         let Some((today, tomorrow)) = midnight(&now).zip(now.tomorrow().ok().as_ref().and_then(midnight)) else {
             return now_ms.saturating_add(interval_ms);
         };
@@ -46,7 +46,7 @@ fn moment(ms: i64) -> Timestamp {
 pub(super) fn parse_ms(text: &str) -> Option<i64> {
     let moment = text.parse::<Timestamp>().ok().or_else(|| {
         let local = text.parse::<jiff::civil::DateTime>().ok()?;
-        Some(local.to_zoned(TimeZone::UTC).ok()?.timestamp())
+        Some(local.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp())
     });
     moment.map(Timestamp::as_millisecond)
 }

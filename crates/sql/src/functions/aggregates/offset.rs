@@ -84,7 +84,7 @@ impl ByOffset {
 fn next_number() -> i64 {
     let least = wall_clock_ms().saturating_mul(NUMBERS_PER_MS);
     let next = |last: i64| last.saturating_add(1).max(least);
-    let last = SEQUENCE.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last)));
+    let last = SEQUENCE.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last)));
     last.map_or(least, next)
 }
 

@@ -271,7 +271,7 @@ impl<'b> Reader<'b> {
         Ok(match tag {
             ARRAY => Value::Array(all.into()),
             STRUCT => Value::Struct(all.into()),
-            _ => Value::Map(all.chunks_exact(2).map(|entry| (entry[0].clone(), entry[1].clone())).collect()),
+            _ => Value::Map(all.as_chunks().0.iter().map(|[key, value]| (key.clone(), value.clone())).collect()),
         })
     }
 

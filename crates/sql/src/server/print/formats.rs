@@ -120,8 +120,7 @@ impl Formats {
             Windows::Hopping | Windows::Tumbling => 1,
         };
         let (key, times) = bytes.split_at_checked(bytes.len().checked_sub(times * 8)?)?;
-        let times: Vec<i64> =
-            times.chunks_exact(8).map(|time| Some(i64::from_be_bytes(time.try_into().ok()?))).collect::<Option<_>>()?;
+        let times: Vec<i64> = times.as_chunks().0.iter().copied().map(i64::from_be_bytes).collect();
         if times.iter().any(|time| !(0..=LAST_TIME_MS).contains(time)) || !times.is_sorted_by(|end, start| end >= start)
         {
             return None;

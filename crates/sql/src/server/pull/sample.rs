@@ -28,8 +28,8 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Sends reports until the future is dropped.
-    pub(super) async fn report(&self, reports: Option<&mpsc::Sender<Item>>) -> std::convert::Infallible {
-        let Some(reports) = reports else { return std::future::pending().await };
+    pub(super) async fn report(&self, reports: Option<&mpsc::Sender<Item>>) -> ! {
+        let Some(reports) = reports else { std::future::pending().await };
         loop {
             time::sleep(REPORT_INTERVAL).await;
             let (read, total) = (self.read.load(Ordering::Relaxed), self.total.load(Ordering::Relaxed));

@@ -415,7 +415,7 @@ impl Engine {
             biased;
             prepared = prepare => prepared?,
             _ = stopped.changed() => return Err(canceled()),
-            never = progress.report(asked.progress) => match never {},
+            never = progress.report(asked.progress) => never,
         };
         let Prepared { source, reader, scan, snapshot, columns, spellings } = *prepared;
         warnings.extend(self.upstream_warnings(None, &source.topic.name, asked.actor));

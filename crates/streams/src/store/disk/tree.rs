@@ -273,7 +273,7 @@ impl Tree {
                 let cause = format!("keys with the same first {LONG_KEY} bytes are limited to {MAX_GROUP_BYTES} bytes");
                 return Err(StateFull::Disk(cause).into());
             }
-            self.add(tables, &entry, Some(&*encoded).filter(|_| !group.is_empty()))?;
+            self.add(tables, &entry, (!group.is_empty()).then_some(&*encoded))?;
         }
         Ok(())
     }

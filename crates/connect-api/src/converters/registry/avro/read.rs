@@ -149,7 +149,7 @@ pub(super) fn default_value(options: Options, schema: &Schema, json: &Json, fill
 
 fn part(options: Options, schema: &Schema, json: &Json, filling: &Filling) -> Option<Value> {
     match json {
-        Json::Null => Some(Value::Null).filter(|_| schema.is_optional),
+        Json::Null => schema.is_optional.then_some(Value::Null),
         json => default_value(options, schema, json, filling),
     }
 }

@@ -87,7 +87,7 @@ impl Options {
     pub(super) fn name(self, name: &str) -> Result<String, DataError> {
         let is_valid = names::is_valid(name);
         if !self.scrubs_names {
-            let name = Some(name.to_owned()).filter(|_| is_valid);
+            let name = is_valid.then(|| name.to_owned());
             return name.ok_or_else(|| {
                 DataError::new(
                     "the name is invalid in Protobuf; set scrub.invalid.names=true to replace invalid characters",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Field, Logical, Schema, Type};
-use parquet::basic::{LogicalType, Repetition, TimeUnit, Type as Physical};
+use parquet::basic::{DecimalType, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::schema::types::{Type as Parquet, TypePtr};
 
 use super::failed;
@@ -66,7 +66,7 @@ fn member(name: &str, schema: &Schema, is_optional: bool, depth: usize) -> Resul
         _ => {
             let (physical, logical) = column(schema);
             let mut builder = Parquet::primitive_type_builder(name, physical).with_repetition(repetition);
-            if let Some(LogicalType::Decimal { scale, precision }) = logical {
+            if let Some(LogicalType::Decimal(DecimalType { scale, precision })) = logical {
                 builder = builder.with_scale(scale).with_precision(precision);
             }
             builder.with_logical_type(logical).build()
@@ -77,17 +77,17 @@ fn member(name: &str, schema: &Schema, is_optional: bool, depth: usize) -> Resul
 
 /// The types of a value without parts.
 fn column(schema: &Schema) -> (Physical, Option<LogicalType>) {
-    let integer = |bit_width| Some(LogicalType::Integer { bit_width, is_signed: true });
+    let integer = |bit_width| Some(LogicalType::integer(bit_width, true));
     let (is_adjusted_to_u_t_c, unit) = (true, TimeUnit::MILLIS);
     match (schema.logical(), &schema.kind) {
         (Some(Logical::Decimal { scale }), _) => {
             let given = schema.parameters.get(PRECISION).and_then(|precision| precision.parse().ok());
             let precision = given.unwrap_or(DEFAULT_PRECISION).max(scale);
-            (Physical::BYTE_ARRAY, Some(LogicalType::Decimal { scale, precision }))
+            (Physical::BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
         }
         (Some(Logical::Date), _) => (Physical::INT32, Some(LogicalType::Date)),
-        (Some(Logical::Time), _) => (Physical::INT32, Some(LogicalType::Time { is_adjusted_to_u_t_c, unit })),
-        (Some(Logical::Timestamp), _) => (Physical::INT64, Some(LogicalType::Timestamp { is_adjusted_to_u_t_c, unit })),
+        (Some(Logical::Time), _) => (Physical::INT32, Some(LogicalType::time(is_adjusted_to_u_t_c, unit))),
+        (Some(Logical::Timestamp), _) => (Physical::INT64, Some(LogicalType::timestamp(is_adjusted_to_u_t_c, unit))),
         (_, Type::Boolean) => (Physical::BOOLEAN, None),
         (_, Type::Int8) => (Physical::INT32, integer(8)),
         (_, Type::Int16) => (Physical::INT32, integer(16)),

@@ -1,7 +1,5 @@
 //! The `range` assignor. Static members come first, so that their ranges stay when other members change.
 
-use ottla_protocol::Uuid;
-
 use super::{Assignment, AssignorMember, Subscriptions};
 
 pub(super) fn assign(subscriptions: &Subscriptions<'_>) -> Assignment {
@@ -12,7 +10,7 @@ pub(super) fn assign(subscriptions: &Subscriptions<'_>) -> Assignment {
         let subscribers: Vec<_> = members.iter().filter(|member| member.topics.contains(topic)).collect();
         for (member, range) in subscribers.iter().zip(ranges(*partitions, subscribers.len())) {
             if let Some(assigned) = assignment.get_mut(member.id).filter(|_| !range.is_empty()) {
-                assigned.insert(Uuid::clone(topic), range.collect());
+                assigned.insert(*topic, range.collect());
             }
         }
     }
