@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use crate::shell::{self, Cmd};
+pub(crate) use clients::interpreter;
 pub(crate) use containers::debian;
 pub(crate) use programs::require;
 
@@ -329,10 +330,10 @@ pub(crate) fn link_sources(root: &Path) -> Result<(PathBuf, PathBuf)> {
     Ok((python(root, "requirements")?, kafka))
 }
 
-/// The Python interpreter with librdkafka, and one whose default certificate checks are strict.
-pub(crate) fn certificates(root: &Path) -> Result<(PathBuf, PathBuf)> {
+/// The Python interpreter with librdkafka for the certificate tests.
+pub(crate) fn certificates(root: &Path) -> Result<PathBuf> {
     require(&["go", "javac", "node", "openssl"])?;
-    Ok((python(root, "requirements")?, clients::interpreter(root)?))
+    python(root, "requirements")
 }
 
 /// The Python interpreter for the operator tests.

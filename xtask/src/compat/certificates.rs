@@ -13,11 +13,11 @@ pub(super) const NAME: &str = "certificates";
 
 pub(super) fn run(count: &mut Count, &Setup { peer, dir, .. }: &Setup) -> Result<()> {
     let Peer::Ottla(build) = peer else { return Ok(()) };
-    let Some((python, strict)) = count.or_skip("compat certificates", prepare::certificates(&root())) else {
+    let Some(python) = count.or_skip("compat certificates", prepare::certificates(&root())) else {
         return Ok(());
     };
     let suite = Cmd::new(&python).args(["-B", "compat/certificates/rotations.py"]).args([dir.join(NAME)]);
-    let suite = suite.env("OTTLA_BIN", build.ottla()).env("OTTLA_STRICT_PYTHON", strict);
+    let suite = suite.env("OTTLA_BIN", build.ottla());
     suite.env("OTTLA_KAFKA_JARS", prepare::kafka_server(&root())?).run()?;
     count.passed += 1;
     Ok(())

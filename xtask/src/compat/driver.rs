@@ -175,11 +175,13 @@ pub(super) fn of_debezium(prepared: &Prepared, build: Build) -> Driver {
 
 /// Programs that watch or administer clusters. The order counts: some find what an earlier one has left.
 pub(super) fn programs(prepared: &Prepared) -> Vec<Driver> {
+    let interpreter = crate::prepare::interpreter(&root());
     let of = |name: &'static str, program: &Option<PathBuf>| Driver {
         name,
-        command: match program {
-            Some(_) => Ok(vec!["python3".into(), root().join("compat/programs/driver.py"), name.into()]),
-            None => Err("it could not be installed"),
+        command: match (program, &interpreter) {
+            (Some(_), Ok(python)) => Ok(vec![python.clone(), root().join("compat/programs/driver.py"), name.into()]),
+            (None, _) => Err("it could not be installed"),
+            (_, Err(_)) => Err("the Python of .python-version is not installed"),
         },
         env: program.iter().map(|program| ("OTTLA_PROGRAM", program.clone())).collect(),
     };

@@ -17,7 +17,8 @@ pub(super) fn run(count: &mut Count, &Setup { peer, .. }: &Setup) -> Result<()> 
         count.not_run("compat hosted: cannot create namespaces");
         return Ok(());
     }
-    let tests = Cmd::new("python3").args(["-B", "compat/hosted/services.py"]).env("OTTLA_BIN", build.ottla());
+    let python = prepare::interpreter(&root())?;
+    let tests = Cmd::new(python).args(["-B", "compat/hosted/services.py"]).env("OTTLA_BIN", build.ottla());
     tests.env("OTTLA_HOSTED_JARS", prepare::hosted(&root())?).run()?;
     count.passed += 1;
     Ok(())

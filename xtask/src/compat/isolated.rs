@@ -50,8 +50,8 @@ pub(super) const NAMES: [&str; 7] = [
 
 fn released_data() -> Result<Installed> {
     let dir = std::env::var_os("RELEASED_DATA").context("RELEASED_DATA is not set")?;
-    prepare::require(&["ip", "kcat", "python3", "zstd"])?;
-    Ok(Installed { python: "python3".into(), dir: std::path::absolute(dir)? })
+    prepare::require(&["ip", "kcat", "zstd"])?;
+    Ok(Installed { python: prepare::interpreter(&root())?, dir: std::path::absolute(dir)? })
 }
 
 fn previous_release() -> Result<Installed> {
