@@ -1,9 +1,9 @@
 module ottla/compat
 
-go 1.24
+go 1.27.0
 
 require (
-	github.com/confluentinc/confluent-kafka-go/v2 v2.11.1
+	github.com/confluentinc/confluent-kafka-go/v2 v2.16.1
 	github.com/segmentio/kafka-go v0.4.51
 )
 

@@ -80,9 +80,9 @@ func consumeAll(topic string, sent []s.Record) ([]s.Record, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Deadline)
 	defer cancel()
 	var got []s.Record
-	for p := 0; p < s.Partitions; p++ {
+	for p := range s.Partitions {
 		r := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{s.Bootstrap}, Topic: topic, Partition: p, MaxWait: 100 * time.Millisecond})
-		for n := 0; n < s.Count/s.Partitions; n++ {
+		for n := range s.Count / s.Partitions {
 			m, err := r.ReadMessage(ctx)
 			if err != nil {
 				return got, fmt.Errorf("partition %d after %d records: %w", p, n, err)

@@ -42,7 +42,7 @@ type Record struct {
 // Records makes deterministic records: every tenth is a tombstone, every seventh is worth compressing.
 func Records(tag string) []Record {
 	made := make([]Record, 0, Count)
-	for i := 0; i < Count; i++ {
+	for i := range Count {
 		r := Record{Partition: i % Partitions, Key: fmt.Appendf(nil, "key-%d", i)}
 		if i%10 != 9 {
 			n := 1
@@ -61,7 +61,7 @@ func Records(tag string) []Record {
 
 // Compare wants every record once, in the order of its partition.
 func Compare(sent, got []Record) error {
-	for p := 0; p < Partitions; p++ {
+	for p := range Partitions {
 		want, have := of(sent, p), of(got, p)
 		for i := 0; i < min(len(want), len(have)); i++ {
 			if !reflect.DeepEqual(want[i], have[i]) {
