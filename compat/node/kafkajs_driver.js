@@ -1,10 +1,10 @@
 // KafkaJS: the scenario of ../README.md. Gzip is its own; the other codecs are plug-ins.
 'use strict'
 
+const { zstdCompressSync, zstdDecompressSync } = require('node:zlib')
 const { Kafka, CompressionCodecs, CompressionTypes, PartitionAssigners, logLevel } = require('kafkajs')
 const snappy = require('kafkajs-snappy')
 const lz4 = require('lz4-napi')
-const zstd = require('@mongodb-js/zstd')
 const s = require('./scenario')
 
 CompressionCodecs[CompressionTypes.Snappy] = snappy
@@ -13,8 +13,8 @@ CompressionCodecs[CompressionTypes.LZ4] = () => ({
   decompress: async buffer => lz4.decompressFrame(buffer),
 })
 CompressionCodecs[CompressionTypes.ZSTD] = () => ({
-  compress: async encoder => zstd.compress(encoder.buffer),
-  decompress: async buffer => zstd.decompress(buffer),
+  compress: async encoder => zstdCompressSync(encoder.buffer),
+  decompress: async buffer => zstdDecompressSync(buffer),
 })
 
 const kafka = new Kafka({ clientId: 'kafkajs', brokers: [s.bootstrap], logLevel: logLevel.NOTHING })

@@ -8,11 +8,10 @@ use super::cache::once;
 use crate::shell::{Cmd, has, target};
 
 /// `docs/use/connectors/tested-servers.md` also lists the versions of the servers.
-const VERSIONS: [(&str, &str); 6] = [
+const VERSIONS: [(&str, &str); 5] = [
     ("docker-compose", "5.5.1"),
     ("mongodb", "8.3.7"),
     ("mysql-server", "9.6.0"),
-    ("nodejs", "26.10.0"),
     ("podman", "5.8.2"),
     ("seaweedfs", "4.18"),
 ];

@@ -23,7 +23,7 @@ pub(crate) fn python(root: &Path) -> Result<PathBuf> {
 }
 
 /// Docker Compose and the other Testcontainers modules, as environment variables for the suite.
-pub(crate) fn tools(root: &Path) -> Result<[(&'static str, PathBuf); 6]> {
+pub(crate) fn tools(root: &Path) -> Result<[(&'static str, PathBuf); 5]> {
     require(&["java", "javac", "mvn", "node", "npm", "go"])?;
     let (source, compat) = (root.join("compat"), target().join("compat"));
     let node = clients::npm(&source.join("node/testcontainers"), &compat.join("node-testcontainers"), |cmd| cmd)?;
@@ -34,8 +34,6 @@ pub(crate) fn tools(root: &Path) -> Result<[(&'static str, PathBuf); 6]> {
         ("PATH", path.into()),
         ("CLASSPATH", kafka::jars(root, &target().join("kafka"), "testcontainers")?.join("*")),
         ("NODE_PATH", node),
-        // The module requires Node.js 22.
-        ("OTTLA_NODE", conda::install("nodejs")?.join("node")),
         ("OTTLA_GO_ROUND_TRIP", go),
         ("OTTLA_COMPOSE", conda::install("docker-compose")?.join("docker-compose")),
     ])
