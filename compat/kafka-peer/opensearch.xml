@@ -5,6 +5,6 @@
   <artifactId>opensearch</artifactId>
   <version>1</version>
   <dependencies>
-    <dependency><groupId>org.opensearch.distribution.integ-test-zip</groupId><artifactId>opensearch</artifactId><version>2.19.6</version><type>zip</type></dependency>
+    <dependency><groupId>org.opensearch.distribution.integ-test-zip</groupId><artifactId>opensearch</artifactId><version>3.6.0</version><type>zip</type></dependency>
   </dependencies>
 </project>
