@@ -4,7 +4,7 @@
  * of another version, and the process crashes: `myhostname`, a default of Debian 13, is enough. `files` and `dns` are built in. */
 #include <nss.h>
 
-__attribute__((constructor)) static void use_built_in_modules(void)
+[[gnu::constructor]] static void use_built_in_modules()
 {
     __nss_configure_lookup("hosts", "files dns");
     __nss_configure_lookup("passwd", "files");
