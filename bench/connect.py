@@ -8,7 +8,7 @@ The default rows are file-source, file-sink, mirror, capture and jdbc-sink. The 
 only on request. Each result is saved in connect_results/ when its row ends, and connect.md is generated from all saved
 results.
 
-Requires Linux, JDK 17, Maven, which fetches Kafka Connect and Debezium, and Debian's package postgresql. All servers
+Requires Linux, JDK 25, Maven, which fetches Kafka Connect and Debezium, and Debian's package postgresql. All servers
 run on 127.0.0.1, on PORT and the three ports after it. A row writes about 5 GB.
 """
 

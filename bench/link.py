@@ -4,7 +4,7 @@
     cargo build --release -p ottla-server --bin ottla
     bench/link.py [--megabytes 1500] [--rounds 3] [--dir DIR] [--port 17300]
 
-Requires Java 17 and Maven, which fetches Apache Kafka. All servers run on 127.0.0.1, on PORT and the six ports after
+Requires Java 25 and Maven, which fetches Apache Kafka. All servers run on 127.0.0.1, on PORT and the six ports after
 it. The results are written to bench/link.md.
 """
 

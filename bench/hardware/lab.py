@@ -53,7 +53,7 @@ def emulator(name: str, library: str | None = None) -> Path:
             check(is_installed, f"not installed: the headers of {library} (Debian package lib{library}-dev)")
             flags = run("pkg-config", "--cflags", "--libs", library).split()
         BUILT.mkdir(parents=True, exist_ok=True)
-        run("cc", "-O2", "-Wall", "-Werror", source, "-o", program, *flags)
+        run("cc", "-std=gnu23", "-O2", "-Wall", "-Werror", source, "-o", program, *flags)
     return program
 
 

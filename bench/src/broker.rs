@@ -141,7 +141,7 @@ impl Kind {
         let preload = (delay_ms > 0).then(|| paths::target().join("slow_sync.so"));
         if let Some(library) = &preload {
             std::fs::create_dir_all(paths::target())?;
-            let flags = ["-shared", "-fPIC", &format!("-DDELAY_MS={delay_ms}"), "-o"];
+            let flags = ["-std=gnu23", "-shared", "-fPIC", &format!("-DDELAY_MS={delay_ms}"), "-o"];
             shell(Command::new("cc").args(flags).arg(library).arg(paths::root().join("bench/slow_sync.c")))?;
         }
         Ok(Self { preload, ..self.clone() })

@@ -1,7 +1,7 @@
 """Measures the materialized views of the binary in OTTLA_BIN, and prints Markdown tables.
 
 parts:
-  flink    the Nexmark queries in Flink; requires JDK 17 and Maven
+  flink    the Nexmark queries in Flink; requires JDK 25 and Maven
   nexmark  the Nexmark queries as views; with Flink's figures, also the ratios of CPU time and memory
   groups   CPU time per change with ten times the rows in a group
   latency  the time until a change is visible, at 10,000 records/s

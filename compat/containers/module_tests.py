@@ -19,7 +19,7 @@ STORES = ROOT / "crates/security/tests/data"
 
 
 def node(*arguments: str) -> str:
-    return engine.run(os.environ["OTTLA_NODE"], ROOT / "compat/node/testcontainers/round_trip.js", *arguments)
+    return engine.run("node", ROOT / "compat/node/testcontainers/round_trip.js", *arguments)
 
 
 class Modules(unittest.TestCase):

@@ -71,7 +71,8 @@ def shown(text, keep=None):
 
 def run(*args, program=BIN, stdin="", env=None, code=0, **how):
     """Runs the program to its end. Any exit code but the expected one fails the step, with both brokers, too."""
-    plain = {"NO_COLOR": "1", "COLUMNS": "200", "TERM": "dumb"}
+    # Node.js warns about a negative timeout of KafkaJS, with the process ID and the time.
+    plain = {"NO_COLOR": "1", "COLUMNS": "200", "TERM": "dumb", "NODE_NO_WARNINGS": "1"}
     ran = subprocess.run(
         [str(program), *args],
         input=stdin, capture_output=True, text=True, timeout=DEADLINE_S, env={**os.environ, **plain, **(env or {})})

@@ -133,7 +133,7 @@ pub(super) fn go(root: &Path, compat: &Path) -> Result<PathBuf> {
     Ok(dir)
 }
 
-/// Builds the driver of franz-go, which wants a newer Go than the others.
+/// Builds the driver of franz-go.
 pub(super) fn franz_go(root: &Path, compat: &Path) -> Result<PathBuf> {
     go_module(&root.join("compat/go/franz"), &compat.join("franz-go"), "franz")
 }

@@ -12,8 +12,15 @@ use tempfile::TempDir;
 use super::process::{Process, installed};
 
 /// The version that `compat/kafka-peer/opensearch.xml` names.
-const DISTRIBUTION: &str = "opensearch-2.19.6";
+const DISTRIBUTION: &str = "opensearch-3.6.0";
 const NOBODY: u32 = 65_534;
+
+/// The home of the `java` on the path, which the server's script does not search.
+fn java_home() -> String {
+    let output = Command::new("java").args(["-XshowSettings:properties", "-version"]).output().unwrap();
+    let settings = String::from_utf8(output.stderr).unwrap();
+    settings.lines().find_map(|line| line.trim().strip_prefix("java.home = ")).unwrap().to_owned()
+}
 
 pub(crate) struct OpenSearch {
     pub(crate) process: Process,
@@ -35,7 +42,7 @@ impl OpenSearch {
         }
         let (port, transport) = (free_port().await.unwrap(), free_port().await.unwrap());
         command
-            .env("OPENSEARCH_JAVA_HOME", std::env::var_os("JAVA_HOME").unwrap_or_else(|| "/usr".into()))
+            .env("OPENSEARCH_JAVA_HOME", java_home())
             .env("OPENSEARCH_JAVA_OPTS", "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1")
             .env("OPENSEARCH_TMPDIR", directory.path())
             .args(["-Ediscovery.type=single-node", "-Enetwork.host=127.0.0.1"])
