@@ -39,6 +39,10 @@ jobs:
         with:
           go-version: "1.27"
           cache: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: actions/setup-node@v6
         with:
           node-version: 26

@@ -124,6 +124,13 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - run: helm lint --strict packaging/helm/ottla --set image.repository=ottla
       - run: helm package packaging/helm/ottla --destination artifacts
       - run: python3 -m pip wheel --no-deps --wheel-dir artifacts ./packaging/pytest

@@ -108,6 +108,7 @@ fn link(cargo: Cmd, out: &Path, arguments: &[String]) -> Result<()> {
 /// Compiles a C file of packaging/, and returns the path of the object file.
 fn compile(name: &str, out: &Path) -> Result<String> {
     let object = out.join(format!("{name}.o")).display().to_string();
-    Cmd::new("cc").args(["-std=c23", "-O2", "-c", &format!("packaging/{name}.c"), "-o", &object]).run()?;
+    // This name of C23 also works in Debian 12, where the deep tests build the package.
+    Cmd::new("cc").args(["-std=c2x", "-O2", "-c", &format!("packaging/{name}.c"), "-o", &object]).run()?;
     Ok(object)
 }
