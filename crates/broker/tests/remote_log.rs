@@ -479,6 +479,8 @@ fn a_new_follower_starts_after_the_remote_segments() {
                 let copied = cluster.all_copied(1).await;
                 if deletes {
                     cluster.host(1).delete_local_segments();
+                    // The deletion closes the active segment. A copy that runs during an election can be repeated.
+                    cluster.all_copied(1).await;
                 }
                 cluster.start(2).await;
                 cluster.elect(1, 1, &[1, 2]);
@@ -489,8 +491,6 @@ fn a_new_follower_starts_after_the_remote_segments() {
                 assert_eq!(logs[0].epochs().first(), logs[1].epochs().first());
                 *found = (logs[0].local_log_start_offset(), logs[1].local_log_start_offset());
 
-                // The deletion closes the active segment. Both leaders could copy it during the election.
-                cluster.all_copied(1).await;
                 cluster.elect(2, 2, &[1, 2]);
                 cluster.host(2).append(30..60);
                 let now = cluster.all_copied(2).await;

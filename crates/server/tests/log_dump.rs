@@ -70,6 +70,8 @@ fn what_is_wrong_is_told_and_what_follows_is_printed() {
     fs::write_atomically(&log, &bytes[..cut]).unwrap();
     let mut entries = fs::read(&index).unwrap();
     entries[3] += 1;
+    // The last entry can point to the truncated batch, which is a different error.
+    entries.truncate(entries.len() - 8);
     fs::write_atomically(&index, &entries).unwrap();
     let ran = dump(&[], &[log.clone(), index.clone()]);
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
