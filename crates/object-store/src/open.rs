@@ -66,6 +66,8 @@ fn gcs(config: &GcsConfig) -> Opened {
     let mut builder = builder
         .with_http_connector(Connector::new(&config.http)?)
         .with_retry(RetryPolicy::new(&config.http).for_connections())
+        // A response to a batch request lacks the error code that shows that an object is already deleted.
+        .with_disable_bulk_delete(true)
         .with_bucket_name(&config.bucket);
     if let Some(endpoint) = &config.endpoint {
         let options = object_store::ClientOptions::new().with_allow_http(true);

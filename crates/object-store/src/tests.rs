@@ -1,6 +1,7 @@
 //! A directory, and a server that speaks as much of the protocol of S3 as the tests need.
 
 mod aws;
+mod gcs;
 mod s3;
 
 use bytes::Bytes;
