@@ -2,7 +2,7 @@
 
 use std::ffi::c_long;
 
-use mimalloc::sys::mi_option_purge_delay;
+use mimalloc::sys::{mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_t};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -12,10 +12,19 @@ const SHORT_DELAY_MS: c_long = 5;
 const SERVICE_DELAY_MS: c_long = 100;
 const SMALL_LIMIT_BYTES: u64 = 1 << 30;
 
-/// Sets how long freed pages stay resident, unless the operator has chosen the delay.
+/// Makes the purge delay the time for which freed pages stay resident. By default, mimalloc multiplies it by four.
+pub(crate) fn configure() {
+    set_default(mi_option_arena_purge_mult, "MIMALLOC_ARENA_PURGE_MULT", 1);
+}
+
 fn set_purge_delay(delay_ms: c_long) {
-    if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
-        mimalloc::option_set(mi_option_purge_delay, delay_ms);
+    set_default(mi_option_purge_delay, "MIMALLOC_PURGE_DELAY", delay_ms);
+}
+
+/// Sets an option, unless the operator has set its environment variable.
+fn set_default(option: mi_option_t, variable: &str, value: c_long) {
+    if std::env::var_os(variable).is_none() {
+        mimalloc::option_set(option, value);
     }
 }
 
@@ -47,9 +56,11 @@ mod tests {
 
     #[test]
     fn only_a_small_limit_shortens_the_purge_delay() {
+        configure();
         for (limit_bytes, delay_ms) in [(2 << 30, 1_000), (512 << 20, SHORT_DELAY_MS)] {
             fit_queries(limit_bytes);
-            assert_eq!(mimalloc::option_get(mi_option_purge_delay), delay_ms);
+            let factor = mimalloc::option_get(mi_option_arena_purge_mult);
+            assert_eq!(factor * mimalloc::option_get(mi_option_purge_delay), delay_ms);
         }
     }
 }

@@ -48,6 +48,7 @@ fn main() -> ExitCode {
 
 fn run() -> ExitCode {
     ottla_env::process::refuse_huge_pages();
+    allocator::configure();
     krb5_conf::follow_java();
     let arguments = match Call::of(std::env::args_os().collect()) {
         Call::Command(arguments) => arguments,
