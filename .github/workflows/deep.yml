@@ -35,6 +35,7 @@ jobs:
         with:
           fetch-depth: 0 # the semver check and the test of old manuals read released commits
       - uses: ./.github/actions/test-machine
+      - run: rustup target add aarch64-apple-darwin
       - uses: actions/setup-go@v6
         with:
           go-version: "1.27"

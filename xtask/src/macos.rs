@@ -1,25 +1,25 @@
 //! `release macos`: type-checks the code for Apple silicon on any host. Nothing is linked or run.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
 
 use crate::count::Count;
-use crate::prepare;
 use crate::shell::{Cmd, target};
 
 const TARGET: &str = "aarch64-apple-darwin";
 
 /// The verb. `args` are passed to `cargo check`.
 pub(crate) fn check(args: &[String]) -> Result<()> {
-    run(&compiler()?, args)
+    require_target()?;
+    run(args)
 }
 
 /// Counts the check as one test.
 pub(crate) fn gate(count: &mut Count) -> Result<()> {
-    match compiler() {
-        Ok(rustc) => {
-            run(&rustc, &[])?;
+    match require_target() {
+        Ok(()) => {
+            run(&[])?;
             count.passed += 1;
         }
         Err(error) => count.not_run(&format!("type check for macOS: {error:#}")),
@@ -27,18 +27,15 @@ pub(crate) fn gate(count: &mut Count) -> Result<()> {
     Ok(())
 }
 
-fn run(rustc: &Path, args: &[String]) -> Result<()> {
+fn run(args: &[String]) -> Result<()> {
     let check = Cmd::cargo(["check", "--locked", "--target", TARGET, "--target-dir"]).args([target().join("macos")]);
     // Dependencies written in C require Apple's SDK. A type check does not use their objects, so they are not compiled.
     let check = check.env(&format!("CC_{TARGET}"), "true").env(&format!("AR_{TARGET}"), "true");
-    check.env("RUSTC", rustc).env("RUSTFLAGS", "-D warnings").env("CARGO_INCREMENTAL", "0").args(args).run()
+    check.env("RUSTFLAGS", "-D warnings").env("CARGO_INCREMENTAL", "0").args(args).run()
 }
 
-/// Returns a compiler that has the standard library for macOS: the default one, or else one from conda-forge.
-fn compiler() -> Result<PathBuf> {
+fn require_target() -> Result<()> {
     let libraries = Cmd::new("rustc").args(["--print", "target-libdir", "--target", TARGET]).output()?;
-    if Path::new(libraries.trim()).exists() {
-        return Ok("rustc".into());
-    }
-    prepare::rustc_for(TARGET).with_context(|| format!("no standard library; run `rustup target add {TARGET}`"))
+    ensure!(Path::new(libraries.trim()).exists(), "no standard library; run `rustup target add {TARGET}`");
+    Ok(())
 }

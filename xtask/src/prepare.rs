@@ -220,13 +220,6 @@ pub(crate) fn histories_alone(root: &Path) -> Prepared {
     prepared
 }
 
-/// A Rust compiler with the standard library for another target.
-pub(crate) fn rustc_for(target: &str) -> Result<PathBuf> {
-    const VERSION: &str = "1.96.0";
-    let packages = [format!("rust={VERSION}"), format!("rust-std-{target}={VERSION}")];
-    Ok(conda::install_all(target, &packages.each_ref().map(String::as_str))?.join("rustc"))
-}
-
 /// `llvm-profdata` of the compiler's LLVM version, whose profile format is the only one that it reads. It comes from
 /// rustup's component `llvm-tools` if that is installed, and otherwise from conda-forge.
 pub(crate) fn llvm_profdata() -> Result<PathBuf> {
