@@ -23,6 +23,19 @@ fn matches_are_those_of_java() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// OpenJDK 25 matches each of these.
+#[test]
+fn an_alternative_that_is_a_prefix_does_not_hide_a_longer_one() {
+    for (expression, text) in [
+        ("(?!__)(dev|devel)?-.*", "devel-x"),
+        ("(dev|devel)?-.*(?<!-dlq)", "devel-x"),
+        (r"(?!_)(prod|production)?\.\w+", "production.a"),
+    ] {
+        let pattern = Pattern::whole(expression, &mut Budget::of_property()).unwrap();
+        assert_eq!(pattern.is_match(text), Ok(true), "{expression}");
+    }
+}
+
 #[test]
 fn errors_name_the_cause() {
     for (text, cause) in [

@@ -30,6 +30,14 @@ fn earlier_api_versions_change_nothing() {
     }
 }
 
+/// These texts are not valid YAML 1.2, but release 0.4 accepts them.
+#[test]
+fn lenient_syntax_is_accepted() {
+    for text in ["a:\n  - \"x\n  y\"", "a: {b: >5}", "a: [|x]", "a: b # \u{1b}"] {
+        assert!(super::yaml::documents(text).is_ok_and(|documents| documents.len() == 1), "{text:?}");
+    }
+}
+
 #[test]
 fn bad_input_is_refused_by_line() {
     let aliases = |count, uses: &str| {
