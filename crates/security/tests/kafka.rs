@@ -183,5 +183,5 @@ fn the_recorded_answers_are_those_of_kafka() {
     }
     let recorded = fs::read_to_string(&file).unwrap();
     let changed: Vec<_> = lines.lines().filter(|line| !recorded.lines().any(|known| known == *line)).collect();
-    assert!(changed.is_empty(), "the answers were recorded with Java 17, and are now: {changed:#?}");
+    assert!(changed.is_empty(), "the answers were recorded with Java 25, and are now: {changed:#?}");
 }
