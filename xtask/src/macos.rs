@@ -17,12 +17,9 @@ pub(crate) fn check(args: &[String]) -> Result<()> {
 
 /// Counts the check as one test.
 pub(crate) fn gate(count: &mut Count) -> Result<()> {
-    match require_target() {
-        Ok(()) => {
-            run(&[])?;
-            count.passed += 1;
-        }
-        Err(error) => count.not_run(&format!("type check for macOS: {error:#}")),
+    if count.or_skip("type check for macOS", require_target()).is_some() {
+        run(&[])?;
+        count.passed += 1;
     }
     Ok(())
 }
