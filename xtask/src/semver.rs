@@ -31,6 +31,7 @@ const MOVED: &[&str] = &[
     "ottla_console::redrive::Redriven",
     "ottla_console::redrive::Tally",
     "ottla_tools::date_time",
+    "ottla_admin::date_time::Utc",
     "ottla_broker::security::ruling",
     "ottla_broker::remote_log::status::CopyFailure",
     "ottla_broker::remote_log::status::RemoteLogStatus",

@@ -1,8 +1,8 @@
 //! Times and durations as people and Kafka's tools write them.
 
-use std::fmt;
-
-use ottla_protocol::calendar::{DAY_MS, Day, days_of_month};
+use ottla_protocol::calendar::DAY_MS;
+use ottla_protocol::iso8601;
+pub use ottla_protocol::iso8601::Utc;
 
 /// Parses a time in milliseconds since 1970, or a date such as `2026-01-01` or `2026-01-01T12:30:00+01:00`. Dates are
 /// UTC unless they have an offset.
@@ -13,35 +13,7 @@ pub fn timestamp(text: &str) -> Result<i64, String> {
     let expected = || {
         format!("`{text}` is not a time: expected Unix time in milliseconds, or a UTC date such as 2026-01-31T12:30")
     };
-    text.parse().ok().or_else(|| date_time(text)).ok_or_else(expected)
-}
-
-fn date_time(text: &str) -> Option<i64> {
-    let (text, offset_ms) = split_offset(text)?;
-    let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
-    let [year, month, day] = numbers(date, '-')?;
-    let (time, fraction) = time.split_once('.').unwrap_or((time, ""));
-    let [hour, minute, second] = numbers(time, ':').or_else(|| numbers(&format!("{time}:00"), ':'))?;
-    let is_time = (0..24).contains(&hour) && (0..60).contains(&minute) && (0..60).contains(&second);
-    if !is_time || fraction.len() > 9 || !fraction.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
-    }
-    let ms: i64 = format!("{fraction:0<3}").get(..3)?.parse().ok()?;
-    let since_midnight = ((hour * 60 + minute) * 60 + second) * 1000 + ms;
-    Some(day_of(year, month, day)? * DAY_MS + since_midnight - offset_ms)
-}
-
-/// Splits a time from its offset: `Z`, `+01:00`, `-0230`, or none for UTC.
-fn split_offset(text: &str) -> Option<(&str, i64)> {
-    let time_at = text.find(['T', 't', ' ']).unwrap_or(text.len());
-    let Some(at) = text[time_at..].find(['+', '-']).map(|at| time_at + at) else {
-        return Some((text.strip_suffix(['Z', 'z']).unwrap_or(text), 0));
-    };
-    let (time, offset) = text.split_at(at);
-    let digits: String = offset[1..].chars().filter(|c| *c != ':').collect();
-    let [hours, minutes] = [digits.get(..2)?, digits.get(2..4).unwrap_or("00")].map(|part| part.parse::<i64>().ok());
-    let ms = (hours? * 60 + minutes?) * 60_000;
-    (digits.len() <= 4).then_some((time, if offset.starts_with('-') { -ms } else { ms }))
+    text.parse().ok().or_else(|| iso8601::parse(text)).ok_or_else(expected)
 }
 
 /// Parses an ISO 8601 duration of days, hours, minutes and seconds, such as `P1DT12H` or `PT30M`, in milliseconds.
@@ -70,34 +42,6 @@ fn iso_duration(text: &str) -> Option<i64> {
     (text.len() > 1).then_some(ms)
 }
 
-fn numbers(text: &str, separator: char) -> Option<[i64; 3]> {
-    let parts: Option<Vec<i64>> = text
-        .split(separator)
-        .map(|part| part.parse().ok().filter(|_| part.bytes().all(|b| b.is_ascii_digit())))
-        .collect();
-    parts?.try_into().ok()
-}
-
-/// Counts the days from 1970-01-01 to a date, in the proleptic Gregorian calendar. `None` for a date that does not
-/// exist.
-fn day_of(year: i64, month: i64, day: i64) -> Option<i64> {
-    let exists = matches!((year, month), (1..=9999, 1..=12)) && (1..=days_of_month(year, month)).contains(&day);
-    exists.then(|| Day { year, month, day }.to_epoch())
-}
-
-/// Milliseconds since the Unix epoch, shown as UTC.
-#[derive(Debug, Clone, Copy)]
-pub struct Utc(pub i64);
-
-impl fmt::Display for Utc {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Day { year, month, day } = Day::from_epoch(self.0.div_euclid(DAY_MS));
-        let ms = self.0.rem_euclid(DAY_MS);
-        let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-        write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
-    }
-}
-
 /// A time in milliseconds since 1970 as Kafka's tools print it, such as `2026-01-31T12:30`, in UTC.
 #[doc(hidden)]
 pub fn minute(ms: i64) -> String {
@@ -114,14 +58,6 @@ mod tests {
         assert_eq!(timestamp("2026-01-01T01:00:00+01:00"), timestamp("2026-01-01"));
         assert_eq!(timestamp("2025-12-31T21:30:00.000-0230"), timestamp("2026-01-01T00:00Z"));
         assert!(timestamp("2026-01-01T01:00+1").is_err());
-    }
-
-    #[test]
-    fn a_day_has_one_date() {
-        for day in (-200_000..200_000).step_by(61) {
-            let Day { year, month, day: day_of_month } = Day::from_epoch(day);
-            assert_eq!(day_of(year, month, day_of_month), Some(day));
-        }
     }
 
     #[test]

@@ -16,6 +16,7 @@
 //!   texts    hexadecimal digits, numbers as Java prints them                           hex, java
 //!            numbers and times in record headers                                      header_value
 //!   dates    days since the Unix epoch as year, month and day                         calendar
+//!            dates and times as text                                                  iso8601
 //! ```
 //!
 //! The crate has no socket, file, clock or configuration. Untrusted bytes cannot make it panic, and every allocation
@@ -36,6 +37,8 @@ pub mod group_progress;
 pub mod header_value;
 pub mod hex;
 pub mod ids;
+#[doc(hidden)]
+pub mod iso8601;
 pub mod java;
 pub mod key_search;
 pub mod legacy_records;

@@ -45,6 +45,7 @@ fn administrative_items_keep_their_paths_and_error_types() {
     assert_eq!(fault.to_string(), "group g has no committed offsets; specify a topic");
     assert_eq!(acls::principal("ada"), "User:ada");
     assert_eq!(ottla_tools::date_time::timestamp("1970-01-02"), Ok(86_400_000));
+    assert_eq!(ottla_admin::date_time::Utc(1).to_string(), "1970-01-01T00:00:00.001Z");
 }
 
 #[test]

@@ -3,10 +3,11 @@
 use std::io;
 use std::net::IpAddr;
 use std::process::{Command, Stdio};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use hyper::{Method, Uri};
 use ottla_env::{task, time};
+use ottla_protocol::iso8601;
 use serde_json::Value;
 
 use super::environment::Environment;
@@ -258,8 +259,8 @@ fn from_fields<'v>(token_field: &str, get: impl Fn(&str) -> Option<&'v str>) -> 
         Credentials::read(["AccessKeyId", "SecretAccessKey", token_field], &get).map_err(io::Error::other)?;
     let credentials = credentials.ok_or_else(|| io::Error::other("the response has no `AccessKeyId`"))?;
     // A time that is not in UTC counts as unknown, which only causes earlier renewals.
-    let expiry = get("Expiration").and_then(|text| humantime::parse_rfc3339(&text.replace("+00:00", "Z")).ok());
-    Ok((credentials, expiry.and_then(|time| time.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok())))
+    let expiry = get("Expiration").filter(|text| text.ends_with('Z') || text.ends_with("+00:00"));
+    Ok((credentials, expiry.and_then(iso8601::parse).filter(|ms| *ms >= 0)))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! AWS Signature Version 4.
 
-use std::time::{Duration, UNIX_EPOCH};
+use ottla_protocol::iso8601;
 
 use super::borrowed;
 use super::credentials::Credentials;
@@ -22,8 +22,7 @@ pub(super) struct Signer<'c> {
 
 impl<'c> Signer<'c> {
     pub(super) fn new(credentials: &'c Credentials, region: &str, service: &str, now_ms: i64) -> Self {
-        let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(now_ms).unwrap_or(0));
-        let timestamp = humantime::format_rfc3339_seconds(now).to_string().replace(['-', ':'], "");
+        let timestamp = iso8601::format_seconds(now_ms / 1000).replace(['-', ':'], "");
         let scope = format!("{}/{region}/{service}/aws4_request", timestamp.get(..8).unwrap_or_default());
         Self { credentials, timestamp, scope }
     }

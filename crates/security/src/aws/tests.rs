@@ -116,9 +116,17 @@ fn container_credentials_need_tls_or_a_local_address() {
 
 #[test]
 fn expiry_times_are_read() {
-    for time in ["1970-01-01T00:01:00Z", "1970-01-01T00:01:00.000Z", "1970-01-01T00:01:00+00:00"] {
+    let expiry = |time: &str| {
         let body = format!(r#"{{"AccessKeyId":"k","SecretAccessKey":"s","Expiration":"{time}"}}"#);
-        assert_eq!(credentials::from_json(&body, "Token").unwrap().1, Some(60_000), "{time}");
+        credentials::from_json(&body, "Token").unwrap().1
+    };
+    for time in ["1970-01-01T00:01:00Z", "1970-01-01T00:01:00.000Z", "1970-01-01T00:01:00+00:00"] {
+        assert_eq!(expiry(time), Some(60_000), "{time}");
+    }
+    // Go's `time.Time` is written with up to nine digits, and as the year 1 if it is not set.
+    assert_eq!(expiry("1970-01-01T00:01:00.123456789Z"), Some(60_123));
+    for time in ["0001-01-01T00:00:00Z", "1970-01-01T00:01:00", "1970-02-30T00:01:00Z", "Z", ""] {
+        assert_eq!(expiry(time), None, "{time}");
     }
 }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, UNIX_EPOCH};
 
 use ottla_env::time;
 use ottla_metrics::{Exposition, Kind, Labels};
+use ottla_protocol::iso8601;
 use parking_lot::Mutex;
 
 use crate::certificate::Certificate;
@@ -62,9 +62,7 @@ impl Expiry {
 /// Formats seconds since 1970 as in RFC 3339.
 #[must_use]
 pub fn date(seconds: i64) -> String {
-    const END_OF_9999_S: i64 = 253_402_300_799;
-    let time = UNIX_EPOCH + Duration::from_secs(seconds.clamp(0, END_OF_9999_S).unsigned_abs());
-    humantime::format_rfc3339_seconds(time).to_string()
+    iso8601::format_seconds(seconds)
 }
 
 /// The certificates that the listeners of this process use, for the metric.
