@@ -53,7 +53,7 @@ pub(crate) fn check(count: &mut Count) -> Result<()> {
     // Not pinned: the tool must support the rustdoc format of the installed toolchain.
     let tool = cargo_tools::install("cargo-semver-checks", &[])?;
     let dir = target().join("semver");
-    let (released, current) = (dir.join(RELEASE), dir.join("current"));
+    let (released, current) = (dir.join(format!("{RELEASE}-all-features")), dir.join("current"));
     if !released.exists() {
         let tree = dir.join("tree");
         empty_dir(&tree)?;
@@ -89,8 +89,9 @@ pub(crate) fn check(count: &mut Count) -> Result<()> {
 
 /// Whether a report has findings, and all of them are about [`MOVED`] items.
 fn only_moved(report: &[String]) -> bool {
-    let lists = report.split(String::is_empty).filter(|block| block.first().is_some_and(|line| line == "Failed in:"));
-    let findings: Vec<&String> = lists.flat_map(|block| block.iter().skip(1)).collect();
+    // An empty line ends each list. One precedes it only if the lint has a reference link.
+    let blocks = report.split(String::is_empty);
+    let findings = Vec::from_iter(blocks.flat_map(|block| block.iter().skip_while(|l| *l != "Failed in:").skip(1)));
     let is_moved = |finding: &&String| {
         let Some((path, _)) = finding.split_once(", previously in") else { return false };
         MOVED.iter().any(|item| format!("{path}::").contains(&format!(" {item}::")))
@@ -106,9 +107,12 @@ fn document(tree: &Path, dir: &Path, to: &Path) -> Result<()> {
     cargo(&["clean", "--quiet", "--workspace"]).run()?;
     let flags =
         "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow";
-    let doc = cargo(&["doc", "--quiet", "--workspace", "--lib", "--no-deps"]).env("CARGO_INCREMENTAL", "0");
-    doc.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags).run()?;
-    empty_dir(to)?;
+    let doc = cargo(&["doc", "--quiet", "--workspace", "--lib", "--no-deps", "--all-features"]);
+    doc.env("CARGO_INCREMENTAL", "0").env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags).run()?;
+    // An empty directory must not remain after a failure, because it would count as a release without libraries.
+    if to.exists() {
+        std::fs::remove_dir_all(to)?;
+    }
     std::fs::rename(build.join("doc"), to).context("rustdoc wrote no JSON")
 }
 
@@ -123,5 +127,13 @@ mod tests {
             only_moved(&["".into(), "Failed in:".into()].into_iter().chain(findings).collect::<Vec<_>>())
         };
         assert!(accepts(&["Call"]) && !accepts(&["Call", "Caller"]) && !accepts(&[]));
+    }
+
+    #[test]
+    fn a_moved_item_does_not_hide_a_lint_without_a_reference_link() {
+        let moved = "ref: link\n\nFailed in:\n  struct ottla_http::Call, previously in file a.rs:1\n\n";
+        let accepts = |report: &str| only_moved(&Vec::from_iter(report.lines().map(str::to_owned)));
+        assert!(accepts(moved));
+        assert!(!accepts(&format!("{moved}Description:\nA break.\nFailed in:\n  Route in b.rs:2\n")));
     }
 }
