@@ -21,6 +21,9 @@ use crate::planted;
 /// A run that takes this much real time is in a deadlock or a busy loop.
 const TIMEOUT: Duration = Duration::from_secs(900);
 
+/// The start of a failure that the run itself has not reported.
+const UNREPORTED: &str = "timeout or crash";
+
 /// The result of one seed.
 pub(crate) struct Report {
     pub(crate) output: String,
@@ -42,7 +45,7 @@ impl Report {
         let (status, output) = (child.wait().expect("a status"), output.expect("it was sent").expect("text"));
         let cause = output.lines().find_map(|line| line.strip_prefix(FAILED));
         let failure =
-            (!status.success()).then(|| cause.map_or_else(|| format!("timeout or crash: {status}"), str::to_owned));
+            (!status.success()).then(|| cause.map_or_else(|| format!("{UNREPORTED}: {status}"), str::to_owned));
         Self { output, failure }
     }
 
@@ -81,6 +84,10 @@ pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, select
                 println!("seed {seed} fails without a planted bug: {failure:.400}");
                 failures.lock().entry("without a planted bug".to_owned()).or_default().push(seed);
             } else if let Some((bug, failure)) = planted::cause(&selection.planted, Some(failure.clone()), &run) {
+                // Another process, such as the OOM killer, may have ended the run.
+                if failure.starts_with(UNREPORTED) && run(std::slice::from_ref(bug)).is_none() {
+                    continue;
+                }
                 println!("seed {seed} after {:.0?} detects \"{bug}\": {failure:.200}", began.elapsed());
                 undetected.lock().retain(|other| other != bug);
             }
