@@ -22,6 +22,6 @@ jobs:
       - uses: actions/checkout@v6
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: Swatinem/rust-cache@v2
-      - run: cargo install --locked --debug cargo-deny@0.19.0
+      - run: cargo install --locked --debug cargo-deny@0.22.3
       - run: cargo xtask release advisories
       - run: cargo deny --workspace --locked check licenses
