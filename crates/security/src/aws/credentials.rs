@@ -258,8 +258,9 @@ fn from_fields<'v>(token_field: &str, get: impl Fn(&str) -> Option<&'v str>) -> 
     let credentials =
         Credentials::read(["AccessKeyId", "SecretAccessKey", token_field], &get).map_err(io::Error::other)?;
     let credentials = credentials.ok_or_else(|| io::Error::other("the response has no `AccessKeyId`"))?;
-    // A time that is not in UTC counts as unknown, which only causes earlier renewals.
-    let expiry = get("Expiration").filter(|text| text.ends_with('Z') || text.ends_with("+00:00"));
+    // A time without an offset counts as unknown, which only causes earlier renewals.
+    let has_offset = |text: &&str| text.split_once('T').is_some_and(|(_, time)| time.contains(['Z', '+', '-']));
+    let expiry = get("Expiration").filter(has_offset);
     Ok((credentials, expiry.and_then(iso8601::parse).filter(|ms| *ms >= 0)))
 }
 

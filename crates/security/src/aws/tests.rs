@@ -123,6 +123,8 @@ fn expiry_times_are_read() {
     for time in ["1970-01-01T00:01:00Z", "1970-01-01T00:01:00.000Z", "1970-01-01T00:01:00+00:00"] {
         assert_eq!(expiry(time), Some(60_000), "{time}");
     }
+    assert_eq!(expiry("1970-01-01T01:01:00+01:00"), Some(60_000));
+    assert_eq!(expiry("1969-12-31T16:01:00-08:00"), Some(60_000));
     // Go's `time.Time` is written with up to nine digits, and as the year 1 if it is not set.
     assert_eq!(expiry("1970-01-01T00:01:00.123456789Z"), Some(60_123));
     for time in ["0001-01-01T00:00:00Z", "1970-01-01T00:01:00", "1970-02-30T00:01:00Z", "Z", ""] {
