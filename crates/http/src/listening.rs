@@ -10,6 +10,7 @@ use std::task::Poll;
 use ottla_audit::AuditLog;
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::random;
+use ottla_env::task::{self, AbortOnDrop};
 use ottla_security::Secret;
 
 use crate::admission::{Gate, Users};
@@ -25,6 +26,8 @@ pub struct Listening {
     pub(crate) addresses: Addresses,
     pub(crate) sockets: Vec<Socket>,
     pub(crate) tls: Option<Arc<Tls>>,
+    /// Reloads the keystore, also while a server that starts on demand has not started.
+    pub(crate) reloading: Option<AbortOnDrop>,
     pub(crate) hosts: Hosts,
     pub(crate) budget: Arc<Budget>,
     pub(crate) audit: AuditLog,
@@ -94,7 +97,8 @@ impl Listening {
             sockets.push(socket);
         }
         let addresses = Addresses { first: first.address, bound, own_url: own_url.into() };
-        Ok(Self { addresses, sockets, tls, hosts, budget, audit })
+        let reloading = tls.clone().map(|tls| task::spawn("http certificate", tls.follow_files()).abort_on_drop());
+        Ok(Self { addresses, sockets, tls, reloading, hosts, budget, audit })
     }
 
     /// The address of the first listener.

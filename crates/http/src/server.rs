@@ -18,7 +18,7 @@ use ottla_audit::{AuditLog, Outcome};
 use ottla_env::log_limit::LogLimit;
 use ottla_env::net::TcpStream;
 use ottla_env::share::Share;
-use ottla_env::task::{self, JoinHandle, Runtime, Thread};
+use ottla_env::task::{self, AbortOnDrop, Runtime, Thread};
 use ottla_env::time::{self, Instant};
 use ottla_env::watch;
 use ottla_metrics::Exposition;
@@ -277,7 +277,7 @@ impl HttpServer {
                             _ = stopped.wait_for(|stop| *stop) => {}
                             () = handler.run() => {}
                         }
-                        accepting.iter().for_each(JoinHandle::abort);
+                        drop(accepting);
                     }
                     Err(error) => drop(made.send(Err(error))),
                 }
@@ -322,8 +322,8 @@ impl HttpServer {
 }
 
 /// Starts a task for each listener.
-fn accept_all<H: Handler>(listening: Listening, handler: &Arc<H>) -> Vec<JoinHandle<()>> {
-    let Listening { sockets, tls, hosts, budget, audit, .. } = listening;
+fn accept_all<H: Handler>(listening: Listening, handler: &Arc<H>) -> Vec<AbortOnDrop> {
+    let Listening { sockets, tls, reloading, hosts, budget, audit, .. } = listening;
     let accept = |socket: Socket| {
         let tls = tls.clone().filter(|_| socket.bound.is_secure);
         let (handler, users, budget) = (Arc::clone(handler), socket.users.clone(), Arc::clone(&budget));
@@ -338,11 +338,9 @@ fn accept_all<H: Handler>(listening: Listening, handler: &Arc<H>) -> Vec<JoinHan
             budget,
             audit: audit.clone(),
         };
-        task::spawn("http listener", accept(socket, tls, Arc::new(shared)))
+        task::spawn("http listener", accept(socket, tls, Arc::new(shared))).abort_on_drop()
     };
-    let mut tasks: Vec<_> = sockets.into_iter().map(accept).collect();
-    tasks.extend(tls.map(|tls| task::spawn("http certificate", tls.follow_files())));
-    tasks
+    sockets.into_iter().map(accept).chain(reloading).collect()
 }
 
 async fn accept<H: Handler>(mut socket: Socket, tls: Option<Arc<Tls>>, shared: Arc<Shared<H>>) {

@@ -25,8 +25,8 @@ const RELOAD: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct Tls {
     ssl: SslConfig,
-    /// Of the files when the server started.
-    fingerprint: [u8; 32],
+    /// Of the files that `current` was read from.
+    fingerprint: Mutex<[u8; 32]>,
     /// The names of users in their certificates.
     rules: PrincipalMapper,
     current: Mutex<Arc<TlsServerConfig>>,
@@ -62,7 +62,7 @@ impl Tls {
         if !unsupported.is_empty() {
             tracing::warn!(unsupported, "ignoring unsupported TLS versions and cipher suites");
         }
-        let fingerprint = ssl.fingerprint();
+        let fingerprint = Mutex::new(ssl.fingerprint());
         let current = Mutex::new(read(&ssl)?);
         Ok(Self { expiries: Mutex::new(expiries(&ssl)), ssl, fingerprint, rules, current })
     }
@@ -83,32 +83,34 @@ impl Tls {
             .inspect_err(|cause| report(client.peer_addr(), cause))
     }
 
-    /// Reads the files again whenever they have changed.
+    /// Reads the files again whenever they have changed. A failed attempt is repeated, and each new cause is logged.
     pub(crate) async fn follow_files(self: Arc<Self>) {
-        let mut known = self.fingerprint;
+        let mut logged = None;
         loop {
             time::sleep(RELOAD).await;
             self.expiries.lock().warn();
             let tls = Arc::clone(&self);
-            let look = task::blocking("http certificate", move || {
-                let found = tls.ssl.fingerprint();
-                (found != known).then(|| (found, tls.reload()))
-            });
-            let Some((found, outcome)) = look.await else { continue };
-            known = found;
-            match outcome {
-                Ok(()) => tracing::info!("reloaded the HTTP server's keystore for new connections"),
-                Err(cause) => tracing::error!(
+            let outcome = task::blocking("http certificate", move || tls.reload_if_changed()).await;
+            let failure = outcome.err().map(|cause| cause.to_string());
+            if let Some(cause) = failure.as_ref().filter(|_| failure != logged) {
+                tracing::error!(
                     %cause,
                     "failed to reload the HTTP server's keystore; new connections use the previous one"
-                ),
+                );
             }
+            logged = failure;
         }
     }
 
-    fn reload(&self) -> Result<(), SslError> {
+    pub(crate) fn reload_if_changed(&self) -> Result<(), SslError> {
+        let fingerprint = self.ssl.fingerprint();
+        if fingerprint == *self.fingerprint.lock() {
+            return Ok(());
+        }
         *self.current.lock() = read(&self.ssl)?;
         *self.expiries.lock() = expiries(&self.ssl);
+        *self.fingerprint.lock() = fingerprint;
+        tracing::info!("reloaded the HTTP server's keystore for new connections");
         Ok(())
     }
 }

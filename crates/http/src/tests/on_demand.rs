@@ -14,7 +14,7 @@ use super::{Echo, exchange};
 use crate::{HttpServer, Listening, OnDemand, Service};
 
 /// Tells of its start and of its end.
-struct Told(HttpServer, mpsc::Sender<&'static str>);
+pub(super) struct Told(HttpServer, mpsc::Sender<&'static str>);
 
 impl Service for Told {
     const NAME: &'static str = "test server";

@@ -3,12 +3,15 @@
 use std::path::Path;
 
 use ottla_env::fs;
-use ottla_security::ssl::SslConfig;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use ottla_env::polling::eventually;
+use ottla_metrics::Exposition;
+use ottla_security::ssl::{SslConfig, expiry};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tempfile::TempDir;
 
+use super::on_demand::Told;
 use super::*;
-use crate::{Call, HttpClient, HttpConfig, Method, url_for_user};
+use crate::{Call, HttpClient, HttpConfig, Method, OnDemand, Sockets, url_for_user};
 
 /// An authority, whose certificates are in a directory: `ca.pem`, and a key with its chain for each name.
 struct Authority {
@@ -50,10 +53,14 @@ impl Authority {
     }
 }
 
-async fn serve(properties: &[(&str, &str)]) -> HttpServer {
+async fn sockets(properties: &[(&str, &str)]) -> Sockets {
     let mut config = HttpConfig::new(0);
     properties.iter().for_each(|(name, value)| assert_eq!(config.set(name, value), Ok(true), "{name}"));
-    HttpServer::start("https test", config.addresses().await.unwrap(), Arc::new(Echo)).await.unwrap()
+    config.addresses().await.unwrap()
+}
+
+async fn serve(properties: &[(&str, &str)]) -> HttpServer {
+    HttpServer::start("https test", sockets(properties).await, Arc::new(Echo)).await.unwrap()
 }
 
 async fn echo(client: &HttpClient) -> std::io::Result<(u16, Vec<u8>)> {
@@ -136,6 +143,47 @@ fn a_server_may_want_certificates_of_clients() {
         let server = serve(&[&properties[..], &[rules]].concat()).await;
         assert!(caller(&authority.client(server.address(), Some(&own))).await.contains("name: \"SELF\""));
         server.stop().await;
+    });
+}
+
+#[test]
+fn a_server_that_has_not_started_yet_reloads_its_keystore() {
+    Runtime::new(2).unwrap().block_on(async {
+        let (old, new) = (Authority::new(), Authority::new());
+        let key_store = old.issue("127.0.0.1");
+        let sockets = sockets(&[("listeners", "https://127.0.0.1:0"), ("ssl.keystore.location", &key_store)]).await;
+        let (events, mut received) = tokio::sync::mpsc::channel(2);
+        let config = move || Some(events.clone());
+        let server = OnDemand::listen::<Told>(sockets, config, std::future::pending()).await.unwrap();
+
+        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::new(["127.0.0.1".into()]).unwrap());
+        params.distinguished_name.push(DnType::CommonName, "renewed before the start");
+        let certificate = params.signed_by(&key, &new.issuer).unwrap();
+        fs::write_atomically(&key_store, key.serialize_pem() + &certificate.pem()).unwrap();
+        eventually("the metric has the new certificate", async || {
+            let mut metrics = Exposition::default();
+            expiry::write_metric(&mut metrics);
+            metrics.into_text().contains("renewed before the start")
+        })
+        .await;
+        assert!(received.try_recv().is_err(), "the server has not started");
+        assert_eq!(echo(&new.client(server.bound()[0].address, None)).await.unwrap().0, 200);
+        server.stop().await;
+    });
+}
+
+#[test]
+fn a_failed_reload_is_repeated_without_another_change_of_the_files() {
+    Runtime::new(1).unwrap().block_on(async {
+        let authority = Authority::new();
+        let key_store = authority.issue("127.0.0.1");
+        let sockets = sockets(&[("listeners", "https://127.0.0.1:0"), ("ssl.keystore.location", &key_store)]).await;
+        let tls = sockets.tls.unwrap();
+        fs::write_atomically(&key_store, "not a keystore").unwrap();
+        assert!(tls.reload_if_changed().is_err());
+        assert!(tls.reload_if_changed().is_err(), "a failed attempt does not count as a reload");
+        authority.issue("127.0.0.1");
+        tls.reload_if_changed().unwrap();
     });
 }
 
