@@ -9,7 +9,8 @@ use crate::calendar::{DAY_MS, Day, days_of_month};
 pub fn parse(text: &str) -> Option<i64> {
     let (text, offset_ms) = split_offset(text)?;
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
-    let [year, month, day] = numbers(date, '-')?;
+    // A year of two digits almost never means the first century.
+    let [year, month, day] = numbers(date, '-').filter(|_| date.find('-') != Some(2))?;
     let (time, fraction) = time.split_once('.').unwrap_or((time, ""));
     let [hour, minute, second] = numbers(time, ':').or_else(|| numbers(&format!("{time}:00"), ':'))?;
     let is_time = (0..24).contains(&hour) && (0..60).contains(&minute) && (0..60).contains(&second);
@@ -28,13 +29,18 @@ fn split_offset(text: &str) -> Option<(&str, i64)> {
         return Some((text.strip_suffix(['Z', 'z']).unwrap_or(text), 0));
     };
     let (time, offset) = text.split_at(at);
-    let digits: String = offset[1..].chars().filter(|c| *c != ':').collect();
-    let [hours, minutes] = [digits.get(..2)?, digits.get(2..4).unwrap_or("00")].map(|part| part.parse::<i64>().ok());
-    let ms = (hours? * 60 + minutes?) * 60_000;
-    (digits.len() <= 4).then_some((time, if offset.starts_with('-') { -ms } else { ms }))
+    let digits = offset.get(1..)?;
+    let [hours, minutes] = match digits.len() {
+        _ if digits.contains(':') => numbers(digits, ':')?,
+        2 => numbers(&format!("{digits}:00"), ':')?,
+        4 => numbers(digits, ':').map(|[both]| [both / 100, both % 100])?,
+        _ => return None,
+    };
+    let minute_ms = if offset.starts_with('-') { -60_000 } else { 60_000 };
+    (hours < 24 && minutes < 60).then(|| (time, (hours * 60 + minutes) * minute_ms))
 }
 
-fn numbers(text: &str, separator: char) -> Option<[i64; 3]> {
+fn numbers<const N: usize>(text: &str, separator: char) -> Option<[i64; N]> {
     let parts: Option<Vec<i64>> = text
         .split(separator)
         .map(|part| part.parse().ok().filter(|_| part.bytes().all(|b| b.is_ascii_digit())))
@@ -79,6 +85,29 @@ mod tests {
             let Day { year, month, day: day_of_month } = Day::from_epoch(day);
             assert_eq!(day_of(year, month, day_of_month), Some(day));
         }
+    }
+
+    #[test]
+    fn each_offset_is_applied_exactly_or_rejected() {
+        for (sign, factor) in [('+', -60_000), ('-', 60_000)] {
+            for (hours, minutes) in (0..100).flat_map(|hours| (0..100).map(move |minutes| (hours, minutes))) {
+                let expected = (hours < 24 && minutes < 60).then_some((hours * 60 + minutes) * factor);
+                let with = |offset: String| parse(&format!("1970-01-01T00:00{sign}{offset}"));
+                assert_eq!(with(format!("{hours:02}:{minutes:02}")), expected);
+                assert_eq!(with(format!("{hours:02}{minutes:02}")), expected);
+                assert_eq!(with(format!("{hours:02}")), (hours < 24).then_some(hours * 60 * factor));
+                assert_eq!(with(format!("{hours}:{minutes:02}")), expected);
+            }
+        }
+        for offset in ["+", "+530", "+-1", "+9223372036854775807:00", "+01:-1", "+01:00:00", "+01:00Z", "+1é", "+é"] {
+            assert_eq!(parse(&format!("1970-01-01T00:00{offset}")), None, "{offset}");
+        }
+    }
+
+    #[test]
+    fn a_year_of_two_digits_is_rejected() {
+        assert_eq!(parse("27-01-05"), None);
+        assert_eq!(parse("0001-01-01"), Some(-62_135_596_800_000));
     }
 
     #[test]
