@@ -20,7 +20,11 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
                 true => Finding::serious(CHECK, [of_node.node.clone()], seen),
                 false => Finding::warning(CHECK, [of_node.node.clone()], seen),
             };
-            findings.push(finding.because("TLS connections that depend on an expired certificate fail.").remedy(
+            let effect = match *store == KEYSTORE {
+                true => "TLS connections that depend on an expired certificate fail.",
+                false => "Ottla still trusts an expired authority, but other programs may reject its certificates.",
+            };
+            findings.push(finding.because(effect).remedy(
                 "renew it, or remove it if it is unused; no restart is needed after you replace the file that contains it, which is named by this property or by one with a listener prefix",
                 format!("ssl.{store}.location"),
             ));
