@@ -9,8 +9,8 @@ use crate::calendar::{DAY_MS, Day, days_of_month};
 pub fn parse(text: &str) -> Option<i64> {
     let (text, offset_ms) = split_offset(text)?;
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
-    // A year of two digits almost never means the first century.
-    let [year, month, day] = numbers(date, '-').filter(|_| date.find('-') != Some(2))?;
+    // A shorter year is a typing error, or a date in another order.
+    let [year, month, day] = numbers(date, '-').filter(|_| date.find('-') == Some(4))?;
     let (time, fraction) = time.split_once('.').unwrap_or((time, ""));
     let [hour, minute, second] = numbers(time, ':').or_else(|| numbers(&format!("{time}:00"), ':'))?;
     let is_time = (0..24).contains(&hour) && (0..60).contains(&minute) && (0..60).contains(&second);
@@ -31,7 +31,7 @@ fn split_offset(text: &str) -> Option<(&str, i64)> {
     let (time, offset) = text.split_at(at);
     let digits = offset.get(1..)?;
     let [hours, minutes] = match digits.len() {
-        _ if digits.contains(':') => numbers(digits, ':')?,
+        _ if digits.split_once(':').is_some_and(|(_, minutes)| minutes.len() == 2) => numbers(digits, ':')?,
         2 => numbers(&format!("{digits}:00"), ':')?,
         4 => numbers(digits, ':').map(|[both]| [both / 100, both % 100])?,
         _ => return None,
@@ -99,14 +99,27 @@ mod tests {
                 assert_eq!(with(format!("{hours}:{minutes:02}")), expected);
             }
         }
-        for offset in ["+", "+530", "+-1", "+9223372036854775807:00", "+01:-1", "+01:00:00", "+01:00Z", "+1é", "+é"] {
+        for offset in [
+            "+",
+            "+530",
+            "+05:3",
+            "+5:3",
+            "+5:",
+            "+-1",
+            "+9223372036854775807:00",
+            "+01:-1",
+            "+01:00:00",
+            "+01:00Z",
+            "+1é",
+            "+é",
+        ] {
             assert_eq!(parse(&format!("1970-01-01T00:00{offset}")), None, "{offset}");
         }
     }
 
     #[test]
-    fn a_year_of_two_digits_is_rejected() {
-        assert_eq!(parse("27-01-05"), None);
+    fn a_year_has_four_digits() {
+        assert_eq!(["27-01-05", "202-01-05", "5-01-27"].map(parse), [None; 3]);
         assert_eq!(parse("0001-01-01"), Some(-62_135_596_800_000));
     }
 
