@@ -22,7 +22,10 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
             };
             let effect = match *store == KEYSTORE {
                 true => "TLS connections that depend on an expired certificate fail.",
-                false => "Ottla still trusts an expired authority, but other programs may reject its certificates.",
+                false => {
+                    "A peer that presents an expired certificate is rejected. Ottla still accepts the certificates \
+                     that an expired authority has issued, but other programs may not."
+                }
             };
             findings.push(finding.because(effect).remedy(
                 "renew it, or remove it if it is unused; no restart is needed after you replace the file that contains it, which is named by this property or by one with a listener prefix",
