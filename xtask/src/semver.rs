@@ -53,7 +53,7 @@ pub(crate) fn check(count: &mut Count) -> Result<()> {
     // Not pinned: the tool must support the rustdoc format of the installed toolchain.
     let tool = cargo_tools::install("cargo-semver-checks", &[])?;
     let dir = target().join("semver");
-    let (released, current) = (dir.join(format!("{RELEASE}-all-features")), dir.join("current"));
+    let (released, current) = (dir.join(format!("released-{RELEASE}")), dir.join("current"));
     if !released.exists() {
         let tree = dir.join("tree");
         empty_dir(&tree)?;
@@ -107,8 +107,14 @@ fn document(tree: &Path, dir: &Path, to: &Path) -> Result<()> {
     cargo(&["clean", "--quiet", "--workspace"]).run()?;
     let flags =
         "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow";
-    let doc = cargo(&["doc", "--quiet", "--workspace", "--lib", "--no-deps", "--all-features"]);
-    doc.env("CARGO_INCREMENTAL", "0").env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags).run()?;
+    let doc = || {
+        let doc = cargo(&["doc", "--quiet", "--workspace", "--lib", "--no-deps"]).env("CARGO_INCREMENTAL", "0");
+        doc.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags)
+    };
+    // Only `ottla-serde` has public items that its default features omit, so it is also compared with those.
+    doc().args(["--features=ottla-serde/prost,ottla-serde/streams"]).run()?;
+    std::fs::rename(build.join("doc/ottla_serde.json"), build.join("doc/ottla_serde-optional.json"))?;
+    doc().run()?;
     // An empty directory must not remain after a failure, because it would count as a release without libraries.
     if to.exists() {
         std::fs::remove_dir_all(to)?;
