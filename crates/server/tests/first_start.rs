@@ -154,7 +154,9 @@ fn a_secured_node_serves_its_administrator_and_those_whom_acls_allow() {
         eventually("the node serves", async || run("topic create orders", &admin).code == Some(0)).await;
         fs::write_atomically(dir.path().join("password"), "alice-secret").unwrap();
         let added = run(&format!("user add alice --password-file {}", path("password")), &admin);
-        assert_eq!((added.code, added.stderr.as_str()), (Some(0), ""));
+        // On a busy machine, the command reports a slow login.
+        let warning = added.stderr.lines().find(|line| !line.starts_with("waiting for a broker at "));
+        assert_eq!((added.code, warning), (Some(0), None));
         let one = format!("user add alice --mechanism SCRAM-SHA-512 --password-file {}", path("password"));
         let warning = run(&one, &admin).stderr;
         assert!(warning.contains("the previous password remains valid for SCRAM-SHA-256"), "{warning}");

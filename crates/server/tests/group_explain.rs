@@ -126,7 +126,8 @@ fn a_login_of_the_command_shows_the_last_rebalance() {
         consumer.subscribe(["t"]).unwrap();
         eventually("the command shows the last rebalance", async || {
             let _ = consumer.poll(Duration::from_millis(100)).await;
-            run("alice", "group explain g").contains("the group last rebalanced")
+            // The command fails until the group exists.
+            !consumer.assignment().is_empty() && run("alice", "group explain g").contains("the group last rebalanced")
         })
         .await;
         consumer.close().await.unwrap();
