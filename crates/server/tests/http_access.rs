@@ -1,0 +1,1 @@
+//! Over HTTP, nobody can do or see more than a Kafka client with the same credentials.

@@ -1,0 +1,1 @@
+//! A configured node whose data is missing does not start.

@@ -1,0 +1,1 @@
+//! A command acts on one cluster.

@@ -1,0 +1,1 @@
+//! A destructive action executes its preview, or refuses.

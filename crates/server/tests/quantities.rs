@@ -1,0 +1,1 @@
+//! Times, durations and sizes are understood or refused.
