@@ -33,7 +33,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # the semver check and the test of old manuals read released commits
+          fetch-depth: 0 # the test of old manuals reads released commits
       - uses: ./.github/actions/test-machine
       - run: rustup target add aarch64-apple-darwin
       - uses: actions/setup-go@v6

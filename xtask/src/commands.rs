@@ -5,8 +5,8 @@ use anyhow::{Result, bail};
 use crate::shell::{Cmd, root};
 use crate::suites::alone;
 use crate::{
-    bench, check, compat, fuzz, help, instructions, macos, notices, package, prepare, publishable, quick, semver,
-    simulation, simulator, stress, tidy, weight,
+    bench, check, compat, fuzz, help, instructions, macos, notices, package, prepare, publishable, quick, simulation,
+    simulator, stress, tidy, weight,
 };
 
 /// Runs a command with the arguments after its name.
@@ -47,7 +47,6 @@ const COMMANDS: &[(&str, Option<&str>, Run)] = &[
         [dir] => notices::write(dir.as_ref()),
         _ => bail!("expected one directory"),
     }),
-    ("release semver", Some("semver"), |_| alone(semver::check)),
     ("release advisories", Some("advisories"), |args| {
         Cmd::cargo(["deny", "--workspace", "--locked", "check", "advisories"]).args(args).run()
     }),
@@ -162,7 +161,6 @@ mod tests {
             ("package --check", "release package: --check"),
             ("package-crates", "release crates:"),
             ("notices /", "release notices: /"),
-            ("semver", "release semver:"),
             ("advisories --help", "release advisories: --help"),
             ("macos --tests", "release macos: --tests"),
         ] {

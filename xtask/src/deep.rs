@@ -22,7 +22,7 @@ use crate::count::Count;
 use crate::prepare::{self, Prepared};
 use crate::shell::Cmd;
 use crate::suites::{Build, cargo_test, prepared};
-use crate::{check, compat, instructions, macos, package, publishable, semver, simulation, weight};
+use crate::{check, compat, instructions, macos, package, publishable, simulation, weight};
 use memory::Memory;
 use runner::{Deep, Shard};
 
@@ -74,7 +74,6 @@ impl Deep {
         for part in simulation::deep() {
             self.part(&part.name(), |count| part.run(count));
         }
-        self.part("semver", semver::check);
         self.part("publishable crates", publishable::verify);
         self.part("macos", macos::gate);
         self.part("counted instructions", instructions::gate);

@@ -153,7 +153,6 @@ Steps of a release; docs/develop/releasing.md has the procedure. Usage: cargo xt
   release crates        packages the application crates and their dependencies, and builds each from its archive
   release notices DIRECTORY
                         writes the license notices that must accompany a distributed binary
-  release semver        compares the public items of the crates with those of the last release
   release advisories    checks the dependencies against the RustSec database; requires cargo-deny and network access
   release macos [ARGS...]
                         type-checks the binary for aarch64-apple-darwin; ARGS are passed to `cargo check`

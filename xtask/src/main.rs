@@ -10,7 +10,7 @@
 //!                  stress.rs, fuzz.rs, compat/chaos/  `stress`
 //!                  compat/                            `compat`
 //!                  bench.rs, instructions.rs, weight.rs                          `bench`
-//!                  package.rs, publishable.rs, notices.rs, semver.rs, macos.rs   `release`
+//!                  package.rs, publishable.rs, notices.rs, macos.rs   `release`
 //!   shared code    suites.rs                          the binary under test, and how steps are run
 //!                  prepare/                           installs what tests need into target/
 //!                  packages.rs, binaries.rs, test_build.rs, slow_tests.rs   selects, builds and runs Rust tests
@@ -50,7 +50,6 @@ mod prepare;
 mod publishable;
 mod quick;
 mod rule;
-mod semver;
 mod shell;
 mod simulation;
 mod simulator;

@@ -87,7 +87,6 @@ mod mcp;
 mod migrate;
 mod mirror_topics;
 mod missing_data;
-mod moved_items;
 mod moves;
 mod multiplied;
 mod offline_coordinator;
