@@ -9,7 +9,7 @@ use ottla_client::ClientConfig;
 use ottla_client::config::ConfigError;
 use ottla_client::connection::Address;
 use ottla_env::net;
-use ottla_http::{HttpClient, Request};
+use ottla_http::{HttpClient, Request, StatusCode, basic_authorization, header, is_loopback};
 use ottla_security::ClientSecurity;
 
 /// Largest response: a node with 20,000 partitions writes some 20 MB of metrics.
@@ -51,15 +51,22 @@ pub fn target(listener: &str, advertised: &str, is_local: bool) -> Option<Target
 }
 
 impl Target {
-    /// Asks for a path. The `ssl.*` properties of the command hold for HTTPS, too.
+    /// Asks for a path. The `ssl.*` properties of the command hold for HTTPS, too. If the server requires a login, it
+    /// gets the command's password, unless that would cross a network unencrypted.
     pub async fn get(&self, path: &str, config: &ClientConfig) -> io::Result<String> {
         let Self { is_secure, host, port } = self;
+        let is_private = *is_secure || is_loopback(host);
         let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
         let (scheme, tls) =
             if *is_secure { ("https", security(config).map_err(io::Error::other)?.tls()) } else { ("http", None) };
         let client = HttpClient::parse(&format!("{scheme}://{host}:{port}"), None, || Ok(tls));
         let client = client.map_err(io::Error::other)?.with_largest_answer(RESPONSE_MAX);
-        let request = Request::get(path).body(Bytes::new()).map_err(io::Error::other)?;
+        let mut request = Request::get(path).body(Bytes::new()).map_err(io::Error::other)?;
+        let response = client.request(request.clone(), TIMEOUT).await?;
+        let login = (response.0 == StatusCode::UNAUTHORIZED && is_private).then(|| config.security.password());
+        let Some((user, password)) = login.flatten() else { return text(response) };
+        let login = basic_authorization(&format!("{user}:{}", password.reveal()));
+        request.headers_mut().insert(header::AUTHORIZATION, login.parse().map_err(io::Error::other)?);
         text(client.request(request, TIMEOUT).await?)
     }
 }

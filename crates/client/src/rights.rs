@@ -136,6 +136,13 @@ impl Actor {
         self.check(operation, ResourceType::Cluster, "", true)
     }
 
+    /// As [`Self::sees`], for a resource of any type.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sees_resource(&self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
+        self.check(operation, resource_type, name, false)
+    }
+
     fn check(&self, operation: Operation, resource_type: ResourceType, resource: &str, is_logged: bool) -> bool {
         let Some(User { rights, name, groups, address }) = &self.0 else { return true };
         let access = Access { user: name, address: *address, operation, resource_type, resource };

@@ -74,7 +74,6 @@ export const TITLES = {
   "certificate-expiry": "A certificate has expired or expires soon",
   "no-authorizer": "There is no authorizer",
   "readable-passwords": "Passwords are sent unencrypted",
-  "anonymous-console": "Anyone can use the console as a super user",
   "shared-account": "A broker uses your account",
   "broker-login": "A broker's password is invalid",
   "identity-provider": "The identity provider's keys are missing",

@@ -1,13 +1,18 @@
-// The header of a console for several clusters: chooses the cluster, and shows the user.
-import { about, h, home, path } from "./dom.js";
+// The header: shows the user, and in a console for several clusters chooses the cluster.
+import { about, h, home, loginPage, path } from "./dom.js";
 
 /** Fills the place in the header. `page` returns the first part of the page's address. */
 export async function showClusters(place, page) {
-  if (!home) return;
-  const { cluster, clusters, user } = await about();
-  const choose = h("select", { "aria-label": "Cluster", change() { location.assign(path("clusters", choose.value) + "/" + page()); } },
+  const { cluster, clusters, user, has_session, can_log_in } = await about();
+  if (!home && user == null && !can_log_in) return;
+  const choose = home && h("select", { "aria-label": "Cluster", change() { location.assign(path("clusters", choose.value) + "/" + page()); } },
     clusters.map((name) => h("option", { value: name, selected: name === cluster }, name)));
-  const leave = user != null && h("button", { type: "button", class: "small", async click() { await fetch("/logout", { method: "POST" }); location.assign("/logout"); } }, "Log out");
+  const button = (text, click) => h("button", { type: "button", class: "small", click }, text);
   place.className = "place";
-  place.replaceChildren(...[choose, user != null && h("span", { class: "muted", title: "Logged in as" }, user), leave].filter(Boolean));
+  place.replaceChildren(...[
+    choose,
+    user != null && h("span", { class: "muted", title: "Logged in as" }, user),
+    has_session && button("Log out", async () => { await fetch("/logout", { method: "POST" }); location.assign("/logout"); }),
+    user == null && can_log_in && button("Log in", () => location.assign(loginPage())),
+  ].filter(Boolean));
 }

@@ -21,6 +21,9 @@ export function h(tag, attributes = {}, ...children) {
   return element;
 }
 
+/** The login page, which leads back to this page. */
+export const loginPage = () => "/login?to=" + encodeURIComponent(location.pathname + location.search);
+
 export class ApiError extends Error {
   constructor(message, status, field) { super(message); this.status = status; this.field = field; }
 }
@@ -36,9 +39,9 @@ export async function api(path, options) {
   } catch {
     throw new ApiError("This node is not responding.", 0);
   }
-  if (home && response.status === 401 && !options?.isBackground) {
-    location.assign("/login?to=" + encodeURIComponent(location.pathname + location.search));
-  }
+  // With a challenge, the browser has already asked for a password.
+  const needsLogin = response.status === 401 && !response.headers.has("WWW-Authenticate");
+  if (needsLogin && !options?.isBackground) location.assign(loginPage());
   const body = await response.text();
   let value;
   try { value = parse(body); } catch { throw new ApiError(body.trim() || response.statusText, response.status); }

@@ -144,9 +144,9 @@ async fn act(
 ) -> Result<Reply, Fault> {
     let answer = match (action.name, path) {
         ("describe_console", _) => status::describe(context),
-        ("node_figures", _) => status::figures(context.admitted().await?, &arguments),
-        ("node_health", _) => status::health(context.admitted().await?),
-        ("list_client_metrics", _) => json!(context.admitted().await?.node.client_metrics()),
+        ("node_figures", _) => status::figures(context.observed()?, &arguments),
+        ("node_health", _) => status::health(&context.cluster),
+        ("list_client_metrics", _) => json!(context.observed()?.node.client_metrics()),
         // The responses of these actions are streams of rows.
         ("select_rows", _) => {
             return Ok(stream("application/x-ndjson", catalog::rows(&context.scope(), &arguments).await?));

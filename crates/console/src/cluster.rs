@@ -7,8 +7,9 @@ use ottla_actions::{ANONYMOUS, Fault};
 use ottla_admin::report::GroupHistory;
 use ottla_audit::Outcome;
 use ottla_client::config::ConfigError;
+use ottla_client::rights::{Actor, Operation, ResourceType};
 use ottla_client::{Admin, ClientConfig};
-use ottla_http::{Auditor, Incoming, Request, url_for_member};
+use ottla_http::{Auditor, Incoming, LocalAddress, Request, StatusCode, ValidLogins, Verified, url_for_member};
 use ottla_records::{Decoder, Records, Schemas};
 use parking_lot::Mutex;
 
@@ -27,6 +28,8 @@ pub(crate) struct Cluster {
     /// The node that serves the console. For `ottla console` it has the flags or the properties instead.
     pub(crate) node: Arc<dyn Node>,
     pub(crate) history: Arc<Mutex<History>>,
+    /// Verifies the passwords of the cluster's users.
+    pub(crate) logins: Option<Arc<ValidLogins>>,
     /// Shows the trend of groups whose coordinator does not report it.
     pub(crate) groups: GroupHistory,
     /// The oldest first.
@@ -49,39 +52,51 @@ impl std::fmt::Debug for Cluster {
 
 impl Cluster {
     pub(crate) fn new(node: Arc<dyn Node>, history: Arc<Mutex<History>>) -> Self {
-        Self { node, history, groups: GroupHistory::default(), clients: Mutex::default() }
+        let logins = node.logins().map(ValidLogins::of);
+        Self { node, history, logins, groups: GroupHistory::default(), clients: Mutex::default() }
     }
 
-    /// Identifies the user of a request. The cluster verifies a password that the console has not verified.
-    pub(crate) async fn user(&self, request: &Request<Incoming>) -> Result<User, Fault> {
+    /// Identifies the user of a request, and refuses a client that Kafka would not admit at its address. The cluster
+    /// verifies a password that the HTTP server has not verified.
+    pub(crate) async fn identify(&self, request: &Request<Incoming>) -> Result<User, Fault> {
         let mut user = User::of(request, &*self.node).await;
-        if let (None, Some(claimed)) = (&user.name, user.claimed_name()) {
-            user.name = Some(claimed.to_owned());
-            self.admin(&user)?.cluster().any_broker().await?;
+        if let Some((login, logins)) = user.claimed_login().zip(self.logins.as_ref()) {
+            let groups = logins.groups(login).await.map_err(unavailable)?;
+            groups.ok_or_else(|| Fault::login("invalid username or password"))?;
+            Verified::of(request).set(logins, login);
+            user.name = Some(login.user.clone());
             Auditor { user: user.name.clone(), ..Auditor::of(request) }.login("Basic", Outcome::Success);
+        }
+        if user.name.is_none() && !user.admission.anonymous {
+            // The route tells whether a login is possible.
+            user.route()?;
+            return Err(Fault::login("log in as a Kafka user"));
         }
         Ok(user)
     }
 
-    /// Refuses users without a login if the page needs no request to a broker. The broker checks the password of a new
-    /// connection. A user whom the console has checked needs no broker, which may not run yet, or may accept
-    /// certificates only.
-    pub(crate) async fn check_login(&self, user: &User) -> Result<(), Fault> {
-        if user.name.is_none() && !self.node.admits_anybody() {
-            self.admin(user)?.cluster().any_broker().await?;
+    /// As [`Self::identify`], for a request that the console serves with the user's own connection.
+    pub(crate) async fn user(&self, request: &Request<Incoming>) -> Result<User, Fault> {
+        let user = self.identify(request).await?;
+        let name = user.name.as_deref().unwrap_or(ANONYMOUS);
+        match self.node.host_refusal(name, &user.groups, user.address, LocalAddress::of(request)).await {
+            Some(reason) => Err(Fault::new(StatusCode::FORBIDDEN, reason)),
+            None => Ok(user),
         }
-        Ok(())
     }
 
-    /// The verified name of a user, or `ANONYMOUS` if the node admits such clients.
-    pub(crate) fn checked_name<'u>(&self, user: &'u User) -> Result<&'u str, Fault> {
-        let name = user.name.as_deref().or_else(|| self.node.admits_anybody().then_some(ANONYMOUS));
-        name.ok_or_else(|| Fault::login("log in as a Kafka user"))
-    }
-
-    /// The client of the cluster for a user.
-    pub(crate) fn admin(&self, user: &User) -> Result<Admin, Fault> {
-        Ok(self.records(user)?.admin().clone())
+    /// The permissions of a user who may see what the node knows without a Kafka request, such as its metrics.
+    pub(crate) fn observer(&self, user: &User) -> Result<Actor, Fault> {
+        let rights = self.node.rights();
+        if rights.is_none() && self.node.has_authorizer() {
+            return Err(unavailable("the node has not loaded its ACLs yet".to_owned()));
+        }
+        let actor = Actor::new(rights.as_ref(), Some((user.name.as_deref(), user.address)));
+        let actor = actor.with_groups(Arc::clone(&user.groups));
+        match actor.sees_resource(Operation::Describe, ResourceType::Cluster, "") {
+            true => Ok(actor),
+            false => Err(Fault::new(StatusCode::FORBIDDEN, "the metrics require Describe permission on the cluster")),
+        }
     }
 
     /// The records that a user may read and write.
@@ -115,6 +130,10 @@ fn schemas(node: &dyn Node, url: &str) -> Option<Arc<Schemas>> {
         tracing::warn!(%error, "the console cannot use the schema registry; records are shown without schema decoding");
     });
     schemas.ok().flatten().map(Arc::new)
+}
+
+fn unavailable(cause: String) -> Fault {
+    Fault::new(StatusCode::SERVICE_UNAVAILABLE, cause)
 }
 
 fn invalid(error: ConfigError) -> Fault {

@@ -13,7 +13,6 @@ mod config;
 mod logins;
 mod openid;
 mod roles;
-mod sessions;
 mod visitor;
 
 use std::io;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 use hyper::{Method, StatusCode};
 use ottla_actions::Fault;
 use ottla_http::{
-    ApiError, Handler, HttpServer, Incoming, Reply, Request, header, host_of, json, path_segment, segments, text,
+    ApiError, Handler, HttpServer, Incoming, Reply, Request, header, host_of, json, redirect, segments, text,
 };
 use parking_lot::Mutex;
 use serde_json::json;
@@ -32,9 +31,10 @@ use crate::api::Api;
 use crate::cluster::Cluster;
 use crate::guard::{Access, Area, Guard};
 use crate::history::History;
+use crate::login_page::login_before;
 use crate::node::Node;
 use crate::routes;
-use logins::{Logins, redirect};
+use logins::Logins;
 use roles::Person;
 
 pub(crate) use audit::shown;
@@ -86,16 +86,13 @@ impl Handler for Clusters {
         if matches!(path.as_str(), "/login" | "/login/callback" | "/logout") {
             return self.logins.answer(peer, request).await;
         }
-        let person = self.logins.person(&request);
+        let person = self.logins.person(&request).await;
         match person {
             Some(person) => self.answer(peer, person, request).await,
             None if routes::is_api(&path) => {
                 json(StatusCode::UNAUTHORIZED, &json!({ "error": "log in at /login", "code": null }))
             }
-            None => {
-                let wanted = request.uri().path_and_query().map_or("/", |wanted| wanted.as_str());
-                redirect(&format!("/login?to={}", path_segment(wanted)))
-            }
+            None => redirect(&login_before(&request)),
         }
     }
 

@@ -9,7 +9,7 @@
 
 use std::net::IpAddr;
 
-use ottla_http::host_of;
+use ottla_http::{host_of, is_loopback};
 
 /// What the console may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,10 +95,6 @@ impl Guard {
 
 fn is_ip(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok()
-}
-
-fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// The IPv4 address that a socket for both kinds shows as IPv6.

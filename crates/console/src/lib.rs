@@ -21,17 +21,21 @@ mod cluster;
 mod clusters;
 mod guard;
 mod history;
+mod login_page;
+mod metrics;
 mod node;
+mod node_login;
 pub mod redrive;
 mod routes;
 mod server;
+mod sessions;
 mod user;
 
 pub use clusters::{ClusterConfig, ConsoleConfig, start_clusters};
 pub use guard::Access;
 #[doc(hidden)]
 pub use node::Connecting;
-pub use node::{Check, ClientMetrics, Entrance, Figures, Node, Probe, Rebalance};
+pub use node::{Admission, Check, ClientMetrics, Entrance, Figures, Node, Probe, Rebalance, Refusing};
 pub use ottla_actions::{Fault, Neighbour, Scope, Servers, catalog as actions, parameters};
 pub use ottla_admin::{acls, offsets, report};
 pub use server::{Options, start};

@@ -1,13 +1,16 @@
 //! [`Node`]: what the HTTP server reads from its node without a Kafka request.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use ottla_actions::Servers;
 use ottla_audit::AuditLog;
 use ottla_client::ClientConfig;
 use ottla_client::config::{ConfigError, TlsConfig};
-use ottla_http::{Bearer, Login, User};
+use ottla_client::rights::Rights;
+use ottla_http::{Bearer, Login, Logins, User};
 use serde::Serialize;
 
 /// A question about the node's health.
@@ -119,6 +122,18 @@ impl Entrance {
 /// The client properties for connecting as a user, or an error message.
 pub type Connecting<'a> = Pin<Box<dyn Future<Output = Result<ClientConfig, String>> + Send + 'a>>;
 
+/// The reason for refusing a request, if there is one.
+pub type Refusing<'a> = Pin<Box<dyn Future<Output = Option<String>> + Send + 'a>>;
+
+/// Whom the console admits at an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Admission {
+    /// Clients without a login.
+    pub anonymous: bool,
+    /// Users of the cluster with their passwords.
+    pub passwords: bool,
+}
+
 /// What the HTTP server reads from its node without a Kafka request. Calls run on the threads of the HTTP server
 /// and must not block for long.
 pub trait Node: Send + Sync + 'static {
@@ -170,9 +185,31 @@ pub trait Node: Send + Sync + 'static {
     fn is_member(&self) -> bool {
         true
     }
-    /// Whether clients need no login, so that the console needs none for what the node itself knows.
-    fn admits_anybody(&self) -> bool {
-        self.entrance().is_none_or(|entrance| entrance.mechanism.is_none())
+    /// Whom the console admits at an address of this machine, beside the users of its listener.
+    fn admission(&self, _local: IpAddr) -> Admission {
+        Admission { anonymous: true, passwords: false }
+    }
+    /// Whether everybody who reaches the listener may read all metrics.
+    fn has_public_metrics(&self) -> bool {
+        true
+    }
+    /// Verifies the passwords of the cluster's users.
+    fn logins(&self) -> Option<Arc<dyn Logins>> {
+        None
+    }
+    /// The authorizer; `None` without one, and until the node has started it.
+    fn rights(&self) -> Option<Arc<dyn Rights>> {
+        None
+    }
+    /// Why the console must not connect for a user at `client`, because that would bypass the host of an ACL.
+    fn host_refusal<'a>(
+        &'a self,
+        _user: &'a str,
+        _groups: &'a [String],
+        _client: IpAddr,
+        _local: IpAddr,
+    ) -> Refusing<'a> {
+        Box::pin(async { None })
     }
     /// The address of a schema registry, which decodes records.
     fn schema_registry(&self) -> Option<String> {

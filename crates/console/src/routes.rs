@@ -7,11 +7,13 @@ use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use ottla_actions::{Fault, catalog};
-use ottla_http::{Api, Reply, header_text, reply, respond_to_pages, segments, text};
+use ottla_http::{Api, ApiError as _, LocalAddress, Reply, header_text, reply, respond_to_pages, segments, text};
 use serde_json::{Map, Value};
 
 use crate::guard::{Access, Area, Caller};
+use crate::metrics;
 use crate::node::{Check, Probe};
+use crate::node_login::is_for_page;
 use crate::server::Console;
 
 /// Paths that tell whether the node lives. Orchestrators ask for them without a login.
@@ -130,14 +132,29 @@ pub(crate) async fn answer(server: &Console, peer: IpAddr, request: Request<Inco
         "/readyz/caught-up" => {
             health(server.node.check(Probe::Ready).into_iter().chain(server.node.caught_up()).collect())
         }
-        "/metrics" => reply(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", server.node.metrics()),
+        "/metrics" => metrics::answer(server, &request).await,
         _ if server.guard.access == Access::None => {
             text(StatusCode::NOT_FOUND, "the console is disabled (ottla.console.access)\n")
         }
         "/api" => respond_to_pages(server, request).await,
         path if path.starts_with("/api/") => respond_to_pages(server, request).await,
+        "/login" => {
+            let has_passwords = server.has_users || server.node.admission(LocalAddress::of(&request)).passwords;
+            server.login.enter(peer, request, has_passwords).await
+        }
+        "/logout" => server.login.leave(&request),
         _ if !is_read => method_not_allowed(),
-        path => page(path, request.headers().get(header::IF_NONE_MATCH)),
+        path => {
+            // The pages have no data, so only a browser is sent to the login page.
+            if is_for_page(&request)
+                && !path.starts_with("/assets/")
+                && let Err(fault) = server.cluster.identify(&request).await
+                && fault.status() == StatusCode::UNAUTHORIZED
+            {
+                return fault.reply("application/json");
+            }
+            page(path, request.headers().get(header::IF_NONE_MATCH))
+        }
     }
 }
 
@@ -156,12 +173,15 @@ pub(crate) fn is_api(path: &str) -> bool {
     own.first().is_some_and(|first| first.starts_with("api"))
 }
 
+/// The host and port of a request. HTTP/2 has them in the address.
+pub(crate) fn host(request: &Request<Incoming>) -> Option<&str> {
+    header_text(request, header::HOST).or_else(|| request.uri().authority().map(|authority| authority.as_str()))
+}
+
 pub(crate) fn caller(peer: IpAddr, request: &Request<Incoming>) -> Caller<'_> {
     Caller {
         peer,
-        // HTTP/2 has the host in the address.
-        host: header_text(request, header::HOST)
-            .or_else(|| request.uri().authority().map(|authority| authority.as_str())),
+        host: host(request),
         origin: header_text(request, header::ORIGIN),
         fetch_site: header_text(request, "sec-fetch-site"),
         // A link may lead to a page. It must not lead to the JSON, whose addresses can cost the cluster work.

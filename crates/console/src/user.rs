@@ -1,13 +1,15 @@
 //! [`User`]: the user of a request to the console, and the identity with which it reaches the cluster.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyper::StatusCode;
 use ottla_actions::Fault;
 use ottla_client::ClientConfig;
-use ottla_http::{Bearer, Caller, Groups, Login, Request, header, header_text};
+use ottla_http::{Bearer, Caller, Groups, LocalAddress, Login, Request, header, header_text};
 
-use crate::node::{Entrance, Node};
+use crate::node::{Admission, Entrance, Node};
+use crate::node_login::InSession;
 
 /// The user of a request to the console.
 #[derive(Debug, Clone)]
@@ -15,6 +17,11 @@ pub(crate) struct User {
     /// The verified name.
     pub(crate) name: Option<String>,
     pub(crate) groups: Arc<[String]>,
+    /// The address of the client.
+    pub(crate) address: IpAddr,
+    pub(crate) admission: Admission,
+    /// Whether the user has logged in on the login page.
+    pub(crate) has_session: bool,
     /// An error affects only the actions that send Kafka requests.
     route: Result<Route, (StatusCode, String)>,
 }
@@ -43,14 +50,19 @@ impl PartialEq for Route {
 impl User {
     /// Chooses the identity of a request. With an authorizer, a user who has logged in never gets another one.
     pub(crate) async fn of<B: Sync>(request: &Request<B>, node: &dyn Node) -> Self {
-        let known = if let Caller::User(user) = Caller::of(request) { Some(user) } else { None };
+        let (caller, admission) = (Caller::of(request), node.admission(LocalAddress::of(request)));
+        let address = caller.client().map_or(LocalAddress::of(request), |(_, address)| address);
+        let known = if let Caller::User(user) = caller { Some(user) } else { None };
         let token = request.extensions().get::<Bearer>();
-        let anonymous = node.entrance().filter(|entrance| entrance.mechanism.is_none());
+        let is_admitted = admission.anonymous || known.is_some();
+        let anonymous = node.entrance().filter(|entrance| is_admitted && entrance.mechanism.is_none());
+        let has_session = request.extensions().get::<InSession>().is_some();
         // Without ACLs, a password may be meant for a user file or a proxy instead of the cluster.
         let is_for_cluster =
             node.has_authorizer() || anonymous.is_none() || known.as_ref().is_some_and(|user| user.password.is_some());
         let login = header_text(request, header::AUTHORIZATION).and_then(Login::from_header);
         let login = login.filter(|login| is_for_cluster && login.is_complete());
+        let login = login.filter(|_| admission.passwords || known.is_some());
         let by_password = login.as_ref().and_then(|login| node.entrance_of(&login.user));
         // A password takes precedence over a certificate.
         let known =
@@ -77,16 +89,16 @@ impl User {
                 anonymous.map(|entrance| Route::Listener(entrance, None)).ok_or_else(|| no_listener(node))
             }
         };
-        Self { name, groups: Groups::of(request), route }
+        Self { name, groups: Groups::of(request), address, admission, has_session, route }
     }
 
     pub(crate) fn route(&self) -> Result<&Route, Fault> {
         self.route.as_ref().map_err(|(status, message)| Fault::new(*status, message))
     }
 
-    /// The name in a login that the cluster has to verify.
-    pub(crate) fn claimed_name(&self) -> Option<&str> {
-        if let Ok(Route::Listener(_, Some(login))) = &self.route { Some(&login.user) } else { None }
+    /// A login that the cluster has to verify.
+    pub(crate) fn claimed_login(&self) -> Option<&Login> {
+        if let (None, Ok(Route::Listener(_, login))) = (&self.name, &self.route) { login.as_ref() } else { None }
     }
 }
 

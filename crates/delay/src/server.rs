@@ -65,13 +65,14 @@ impl Server {
     ///
     /// # Errors
     /// When the properties are invalid, or the listener cannot be bound.
-    pub async fn start(config: Config) -> Result<Self, Error> {
+    pub async fn start(mut config: Config) -> Result<Self, Error> {
         let names: Vec<Names> = Names::of_list(&config.topics).collect::<Result<_, _>>()?;
         if names.is_empty() {
             return Err(Error::Invalid("specify the targets with --topic or ottla.delay.topics".to_owned()));
         }
         let service = Service::new(format!("server {:08x}", random::next_u64() >> 32), config.max_bytes);
         let targets = Arc::new(Targets { admin: Admin::with_cluster(Cluster::lazy(&config.client)?), names, service });
+        config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials());
         let http = async { HttpServer::start("delay", config.http.addresses().await?, Arc::clone(&targets)).await };
         let http = http.await.map_err(|error| Error::Invalid(error.to_string()))?;
         Ok(Self { http, targets })

@@ -1,6 +1,5 @@
 //! [`Users`]: who may send requests to a listener, and who has sent one.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -10,9 +9,8 @@ use ottla_security::Secret;
 use crate::bearer::{Bearer, Tokens, token_of};
 use crate::caller::{Caller, User, names_in};
 use crate::login::Login;
-use crate::logins::ValidLogins;
-use crate::reply::{Reply, json};
-use crate::users::Password;
+use crate::logins::{ValidLogins, Verdict, Verified};
+use crate::reply::{Reply, json, redirect};
 
 /// The message of Confluent's servers to a client without a login.
 const UNAUTHORIZED: &str = "Unauthorized";
@@ -35,14 +33,18 @@ pub(crate) struct Users {
     reason: String,
 }
 
-/// Tells for each request why a server without users is closed, if it is.
+/// Tells why a server without users is closed at a local address, if it is.
 #[derive(Clone)]
-pub(crate) struct Gate(pub(crate) Arc<dyn Fn() -> Option<String> + Send + Sync>);
+pub(crate) struct Gate {
+    pub(crate) reason: Arc<dyn Fn(IpAddr) -> Option<String> + Send + Sync>,
+    /// Paths for everybody.
+    pub(crate) open_paths: Vec<String>,
+}
 
 impl Gate {
     /// The users of the server while it is closed: none.
-    pub(crate) fn users(&self) -> Option<Users> {
-        self.0().map(|reason| Users::nobody(&reason))
+    pub(crate) fn users(&self, local: IpAddr) -> Option<Users> {
+        (self.reason)(local).map(|reason| Users { open_paths: self.open_paths.clone(), ..Users::nobody(&reason) })
     }
 }
 
@@ -55,10 +57,10 @@ impl std::fmt::Debug for Gate {
 /// Who has the passwords.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
-    /// The server.
-    File(BTreeMap<String, Password>),
-    /// Somebody else.
-    Checker(Arc<ValidLogins>),
+    /// Nobody, because the server is closed.
+    Nobody,
+    /// A user file, or somebody else.
+    Logins(Arc<ValidLogins>),
     /// Only this process knows the password, and may name every user.
     Process(Secret),
 }
@@ -103,27 +105,32 @@ impl From<Caller> for Admitted {
 }
 
 impl Source {
-    /// The sender of a request with this login; `None` if it is wrong. The error says why no login can be checked now.
-    async fn find(&self, login: Login, address: IpAddr) -> Result<Option<Admitted>, String> {
-        let (is_valid, is_checked) = match self {
+    /// The sender of a request with this login. The outer error says why no login can be checked now.
+    async fn find(
+        &self,
+        login: Login,
+        address: IpAddr,
+        verified: &Verified,
+    ) -> Result<Result<Admitted, Failure>, String> {
+        let logins = match self {
             Self::Process(password) if *password == Secret::from(login.password.as_str()) => {
                 let groups = names_in(&login.user).into_iter().flatten().skip(1).collect();
-                return Ok(Caller::of_process(&login.user, address).map(|caller| Admitted { groups, ..caller.into() }));
+                let caller = Caller::of_process(&login.user, address).ok_or_else(|| Failure::of_password(None));
+                return Ok(caller.map(|caller| Admitted { groups, ..caller.into() }));
             }
-            Self::Process(_) => (false, false),
-            Self::File(passwords) => {
-                (passwords.get(&login.user).is_some_and(|password| password.is(&login.password)), false)
-            }
-            Self::Checker(logins) => (logins.check(&login).await?, true),
+            Self::Process(_) | Self::Nobody => return Ok(Err(Failure::of_password(None))),
+            Self::Logins(logins) => logins,
         };
-        let Login { user: name, password } = login;
-        let password = is_checked.then(|| Secret::from(password));
-        Ok(is_valid
-            .then(|| Admitted { mechanism: Some(BASIC), ..Caller::User(User { name, address, password }).into() }))
-    }
-
-    fn knows(&self, user: &str) -> bool {
-        matches!(self, Self::File(passwords) if passwords.contains_key(user))
+        Ok(match logins.check(&login).await? {
+            Verdict::Valid(_) => {
+                verified.set(logins, &login);
+                let Login { user: name, password } = login;
+                let password = (!logins.has_file()).then(|| Secret::from(password));
+                Ok(Admitted { mechanism: Some(BASIC), ..Caller::User(User { name, address, password }).into() })
+            }
+            Verdict::WrongPassword => Err(Failure::of_password(Some(login.user))),
+            Verdict::Rejected => Err(Failure::of_password(None)),
+        })
     }
 }
 
@@ -148,7 +155,12 @@ impl Users {
     /// No user at all, for this reason.
     pub(crate) fn nobody(reason: &str) -> Self {
         let reason = format!("{UNAUTHORIZED}: {reason}");
-        Self { reason, ..Self::new("", Vec::new(), Some(Source::File(BTreeMap::new()))) }
+        Self { reason, ..Self::new("", Vec::new(), Some(Source::Nobody)) }
+    }
+
+    /// The users that have a password.
+    pub(crate) fn logins(&self) -> Option<&Arc<ValidLogins>> {
+        if let Some(Source::Logins(logins)) = &self.source { Some(logins) } else { None }
     }
 
     /// Adds paths for everybody.
@@ -158,7 +170,13 @@ impl Users {
 
     /// Finds the sender of a request.
     #[expect(clippy::result_large_err, reason = "the error is a response, and is sent at once")]
-    pub(crate) async fn admit(&self, address: IpAddr, path: &str, headers: &HeaderMap) -> Result<Admitted, Refused> {
+    pub(crate) async fn admit(
+        &self,
+        address: IpAddr,
+        path: &str,
+        headers: &HeaderMap,
+        verified: &Verified,
+    ) -> Result<Admitted, Refused> {
         let is_open = |open: &String| open.strip_suffix('*').map_or(path == open, |start| path.starts_with(start));
         if self.open_paths.iter().any(is_open) {
             return Ok(Caller::Anybody(address).into());
@@ -171,9 +189,8 @@ impl Users {
         let Some((source, login)) = self.source.as_ref().zip(Login::from_header(given)) else {
             return Err(refused(Some(Failure::of_password(None))));
         };
-        let known = source.knows(&login.user).then(|| login.user.clone());
-        match source.find(login, address).await {
-            Ok(admitted) => admitted.ok_or_else(|| refused(Some(Failure::of_password(known)))),
+        match source.find(login, address, verified).await {
+            Ok(admitted) => admitted.map_err(|failure| refused(Some(failure))),
             Err(cause) => Err(Refused { reply: refusal(StatusCode::SERVICE_UNAVAILABLE, &cause), failure: None }),
         }
     }
@@ -199,6 +216,29 @@ impl Users {
             if let Ok(challenge) = header::HeaderValue::from_str(&format!("{scheme} realm=\"{realm}\"")) {
                 reply.headers_mut().append(header::WWW_AUTHENTICATE, challenge);
             }
+        }
+        reply
+    }
+}
+
+/// How a response with status 401 asks for a login.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Challenge {
+    /// With `WWW-Authenticate`.
+    Header,
+    /// Not at all, because a browser would open its own dialog.
+    Omitted,
+    /// By redirecting to a login page.
+    Page(String),
+}
+
+impl Challenge {
+    pub(crate) fn apply(self, mut reply: Reply) -> Reply {
+        match self {
+            _ if reply.status() != StatusCode::UNAUTHORIZED => {}
+            Self::Header => {}
+            Self::Omitted => drop(reply.headers_mut().remove(header::WWW_AUTHENTICATE)),
+            Self::Page(page) => return redirect(&page),
         }
         reply
     }

@@ -34,6 +34,18 @@ pub struct User {
     pub password: Option<Secret>,
 }
 
+/// The address of this machine at which a request arrived, in its extensions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LocalAddress(pub IpAddr);
+
+impl LocalAddress {
+    /// The address of a request.
+    #[must_use]
+    pub fn of<B>(request: &Request<B>) -> IpAddr {
+        request.extensions().get::<Self>().map_or(Ipv6Addr::UNSPECIFIED.into(), |local| local.0)
+    }
+}
+
 impl Caller {
     /// The sender of a request.
     #[must_use]

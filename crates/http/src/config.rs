@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
@@ -15,9 +15,10 @@ use ottla_security::ssl::{ClientAuth, PrincipalMapper, SslConfig, SslError};
 
 use crate::admission::{Gate, Users};
 use crate::budget::Budget;
-use crate::hosts::Hosts;
+use crate::hosts::{Hosts, host_of, is_loopback};
 use crate::listener::Listener;
 use crate::listening::Bound;
+use crate::logins::ValidLogins;
 use crate::properties;
 use crate::tls::Tls;
 use crate::users::Authentication;
@@ -90,6 +91,9 @@ impl Sockets {
         if let Some(users) = &mut self.users {
             Arc::make_mut(users).open(paths);
         }
+        if let Some(gate) = &mut self.gate {
+            gate.open_paths.extend(paths.iter().map(|path| (*path).to_owned()));
+        }
         self
     }
 
@@ -105,6 +109,18 @@ impl Sockets {
         self.users.is_some()
     }
 
+    /// The users that have a password, with `authentication.method=BASIC`.
+    #[must_use]
+    pub fn logins(&self) -> Option<&Arc<ValidLogins>> {
+        self.users.as_ref()?.logins()
+    }
+
+    /// Whether all listeners have TLS.
+    #[must_use]
+    pub fn is_secure(&self) -> bool {
+        self.listeners.iter().all(|(_, is_secure)| *is_secure)
+    }
+
     /// Refuses all requests but those of clients in this process, and those for open paths. `reason` says how to change
     /// that.
     #[must_use]
@@ -112,11 +128,12 @@ impl Sockets {
         Self { users: Some(Arc::new(Users::nobody(reason))), ..self }
     }
 
-    /// As [`Self::for_nobody`], but only while the function returns a reason. It is called for each request.
+    /// As [`Self::for_nobody`], but only while the function returns a reason. It is called for each request, with the
+    /// [local address](crate::LocalAddress).
     #[doc(hidden)]
     #[must_use]
-    pub fn closed_while(self, reason: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
-        Self { gate: Some(Gate(Arc::new(reason))), ..self }
+    pub fn closed_while(self, reason: impl Fn(IpAddr) -> Option<String> + Send + Sync + 'static) -> Self {
+        Self { gate: Some(Gate { reason: Arc::new(reason), open_paths: Vec::new() }), ..self }
     }
 
     /// What the server may use.
@@ -244,6 +261,24 @@ impl HttpConfig {
         Ok(())
     }
 
+    /// Unless `listeners` is set, listens only on loopback if other machines would get more than Kafka gives them: the
+    /// brokers are on loopback, or the server has credentials for them and does not authenticate its own clients.
+    pub fn follow_brokers(&mut self, brokers: &[String], has_credentials: bool) {
+        let has_users = self.authentication.is_basic || self.authentication.is_bearer;
+        let without_scheme = |broker: &String| broker.rsplit("://").next().unwrap_or_default().to_owned();
+        let reason = match brokers.iter().map(without_scheme).all(|broker| is_loopback(host_of(&broker))) {
+            _ if self.is_listed || !self.first.is_everywhere() => return,
+            true => "its brokers are on loopback",
+            false if has_credentials && !has_users => "it logs in to Kafka, but does not authenticate its own clients",
+            false => return,
+        };
+        let everywhere = self.first.to_string();
+        tracing::info!(
+            "the server listens only on loopback because {reason}; to change that, set listeners={everywhere}"
+        );
+        self.first.host = Ipv4Addr::LOCALHOST.to_string();
+    }
+
     /// The place among [`Self::listeners`] of the listener for other servers: the first if none was set.
     #[must_use]
     pub fn internal_place(&self) -> usize {
@@ -362,6 +397,23 @@ mod tests {
             assert_eq!((after.internal_place(), after.listeners().count()), (place, count), "{internal}");
         }
         assert!(HttpConfig::new(1).set_internal_listener("http://a:1,http://b:2").is_err());
+    }
+
+    #[test]
+    fn without_listeners_a_server_is_no_more_open_than_its_brokers() {
+        for (brokers, has_credentials, (name, value), host) in [
+            ("localhost:9092", false, ("port", "1"), "127.0.0.1"),
+            ("PLAINTEXT://127.0.0.2:1,[::1]:2", false, ("authentication.method", "BASIC"), "127.0.0.1"),
+            ("localhost:9092", true, ("listeners", "http://:1"), "0.0.0.0"),
+            ("localhost:9092,kafka:9092", false, ("port", "1"), "0.0.0.0"),
+            ("kafka:9092", true, ("port", "1"), "127.0.0.1"),
+            ("kafka:9092", true, ("authentication.method", "BEARER"), "0.0.0.0"),
+        ] {
+            let mut config = HttpConfig::new(8081);
+            assert_eq!(config.set(name, value), Ok(true));
+            config.follow_brokers(&Vec::from_iter(brokers.split(',').map(str::to_owned)), has_credentials);
+            assert_eq!(config.host, host, "{brokers} {has_credentials} {name}");
+        }
     }
 
     #[test]

@@ -69,6 +69,12 @@ fn is_private(host: &str) -> bool {
         || PRIVATE.iter().any(|ending| host.to_ascii_lowercase().ends_with(ending))
 }
 
+/// Whether a host is `localhost` or a loopback address.
+#[must_use]
+pub fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 /// The host of `host:port`, such as a request's `Host`.
 #[must_use]
 pub fn host_of(authority: &str) -> &str {

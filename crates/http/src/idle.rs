@@ -19,6 +19,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use ottla_env::time;
 use tokio::sync::Notify;
 
+use crate::logins::Verified;
 use crate::reply::ReplyBody;
 
 /// A connection that is idle for this long is closed.
@@ -123,10 +124,17 @@ impl Drop for Work {
 }
 
 /// The body of a response. The work pauses while the client reads a frame.
-#[derive(Debug)]
 pub(crate) struct Sending {
-    pub(crate) body: ReplyBody,
-    pub(crate) work: Work,
+    body: ReplyBody,
+    work: Work,
+    /// Aborts a streamed body.
+    revoked: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+}
+
+impl Sending {
+    pub(crate) fn new(body: ReplyBody, work: Work, login: Verified) -> Self {
+        Self { revoked: body.is_streamed().then(|| Box::pin(login.revoked()) as _), body, work }
+    }
 }
 
 impl Body for Sending {
@@ -137,6 +145,10 @@ impl Body for Sending {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
+        if self.revoked.as_mut().is_some_and(|revoked| revoked.as_mut().poll(cx).is_ready()) {
+            self.revoked = None;
+            return Poll::Ready(Some(Err(io::Error::other("the login is no longer valid"))));
+        }
         self.work.resume();
         let polled = Pin::new(&mut self.body).poll_frame(cx);
         if polled.is_ready() {
@@ -172,7 +184,7 @@ mod tests {
         let used = Use::new();
         let working = || used.working.load(Ordering::Relaxed);
         let (pieces, body) = mpsc::channel(1);
-        let mut sending = Sending { body: stream("text/plain", body).into_body(), work: Work::start(&used) };
+        let mut sending = Sending::new(stream("text/plain", body).into_body(), Work::start(&used), Verified::default());
         let mut poll = || Pin::new(&mut sending).poll_frame(&mut Context::from_waker(Waker::noop())).is_ready();
         assert!(!poll() && working() == 1, "the client waits for the server");
         pieces.try_send(Bytes::from("piece")).unwrap();

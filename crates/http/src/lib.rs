@@ -55,6 +55,7 @@ mod users;
 mod warnings;
 mod websocket;
 
+pub use admission::Challenge;
 pub use allowed_urls::{AllowedUrls, Target, is_own_machine};
 pub use answer::Answer;
 pub use api::{Api, ApiError, preflight, respond, respond_to_pages, status_of};
@@ -66,15 +67,15 @@ pub use body::{BadRequest, Body, next_piece, read_body, read_body_within};
 pub use budget::{Budget, InUse};
 #[doc(hidden)]
 pub use caller::url_for_member;
-pub use caller::{Caller, User, url_for_user};
+pub use caller::{Caller, LocalAddress, User, url_for_user};
 pub use config::{HttpConfig, Sockets};
-pub use hosts::host_of;
+pub use hosts::{host_of, is_loopback};
 pub use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 pub use hyper::{Method, Request, Response, StatusCode, Uri, header};
 pub use listener::Listener;
 pub use listening::{Bound, Listening};
 pub use login::Login;
-pub use logins::{Checking, Logins};
+pub use logins::{Checking, Logins, ValidLogins, Verified};
 pub use media::{accepted_types, header_text};
 pub use memory::{Counted, Memory};
 pub use metrics::write_metrics;
@@ -86,7 +87,7 @@ pub use ottla_security::http::{
 pub use ottla_security::http::{FullResponse, retry_after};
 pub use ottla_security::ssl::SslConfig;
 pub use page::is_from_a_page;
-pub use reply::{Reply, ReplyBody, json, reply, stream, text};
+pub use reply::{Reply, ReplyBody, json, redirect, reply, stream, text};
 pub use server::{Handler, HttpServer};
 pub use url::{Query, segments};
 pub use user_file::UserFile;

@@ -1,21 +1,28 @@
-//! [`Logins`]: users whose passwords somebody else has, such as a Kafka cluster.
+//! [`ValidLogins`]: verifies the passwords of all HTTP servers, and limits how long the result counts.
+//!
+//! ```text
+//!   request, session ── ValidLogins ─┬─ a user file, which is read again
+//!   long response ──── Verified ─────┴─ Logins, such as a Kafka cluster
+//! ```
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use hyper::Request;
 use ottla_env::collections::HashMap;
-use ottla_env::time::Instant;
+use ottla_env::time::{self, Instant};
 use ottla_security::Secret;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::bearer::Tokens;
 use crate::login::Login;
+use crate::user_file::UserFile;
 
-/// A valid login is not checked again for this long.
-const VALID_FOR: Duration = Duration::from_secs(60);
+/// A valid login is not checked again for this long. A running response notices a revocation within twice this time.
+const VALID_FOR: Duration = Duration::from_secs(20);
 /// Most valid logins that are remembered. Then all of them are forgotten.
 const MAX_VALID: usize = 1_000;
 /// Most logins that are checked at a time. Further ones wait.
@@ -48,76 +55,189 @@ impl PartialEq for Checker {
 
 impl Eq for Checker {}
 
-/// Logins with those that were valid a moment ago: clients send theirs with every request.
+/// The result of checking a password.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// With the groups of the user in a user file.
+    Valid(Arc<[String]>),
+    WrongPassword,
+    /// The user does not exist, or the cluster does not say what is wrong.
+    Rejected,
+}
+
 #[derive(Debug)]
-pub(crate) struct ValidLogins {
-    checker: Checker,
-    valid: Mutex<HashMap<String, (Secret, Instant)>>,
+enum Passwords {
+    Elsewhere(Arc<dyn Logins>),
+    File(UserFile),
+}
+
+#[derive(Debug)]
+struct Valid {
+    password: Secret,
+    groups: Arc<[String]>,
+    since: Instant,
+}
+
+/// Verifies passwords, and remembers the valid ones briefly, because clients send theirs with every request.
+#[derive(Debug)]
+pub struct ValidLogins {
+    passwords: Passwords,
+    valid: Mutex<HashMap<String, Valid>>,
     checks: Semaphore,
 }
 
 impl ValidLogins {
-    pub(crate) fn new(checker: Checker) -> Self {
-        Self { checker, valid: Mutex::default(), checks: Semaphore::new(MAX_CHECKS) }
+    /// Asks somebody else for each password.
+    #[must_use]
+    pub fn of(logins: Arc<dyn Logins>) -> Arc<Self> {
+        Self::new(Passwords::Elsewhere(logins))
     }
 
-    /// As [`Logins::check`].
-    pub(crate) async fn check(&self, login: &Login) -> Result<bool, String> {
+    /// Finds the passwords in a file.
+    #[must_use]
+    pub fn of_file(file: UserFile) -> Arc<Self> {
+        Self::new(Passwords::File(file))
+    }
+
+    fn new(passwords: Passwords) -> Arc<Self> {
+        Arc::new(Self { passwords, valid: Mutex::default(), checks: Semaphore::new(MAX_CHECKS) })
+    }
+
+    /// Whether the users are in a file.
+    #[must_use]
+    pub fn has_file(&self) -> bool {
+        matches!(self.passwords, Passwords::File(_))
+    }
+
+    /// The groups of a user in the user file; `None` if the login is not valid.
+    ///
+    /// # Errors
+    /// The reason why no login can be checked now.
+    pub async fn groups(&self, login: &Login) -> Result<Option<Arc<[String]>>, String> {
+        Ok(if let Verdict::Valid(groups) = self.check(login).await? { Some(groups) } else { None })
+    }
+
+    pub(crate) async fn check(&self, login: &Login) -> Result<Verdict, String> {
         if !login.is_complete() {
-            return Ok(false);
+            return Ok(Verdict::Rejected);
         }
         let password = Secret::from(login.password.as_str());
-        let is_valid = |(known, since): &(Secret, Instant)| since.elapsed() < VALID_FOR && *known == password;
-        if self.valid.lock().get(&login.user).is_some_and(is_valid) {
-            return Ok(true);
+        let is_current = |valid: &&Valid| valid.since.elapsed() < VALID_FOR && valid.password == password;
+        if let Some(valid) = self.valid.lock().get(&login.user).filter(is_current) {
+            return Ok(Verdict::Valid(Arc::clone(&valid.groups)));
         }
         let _place = self.checks.acquire().await.map_err(|error| error.to_string())?;
-        if !self.checker.0.check(login).await? {
-            return Ok(false);
+        let since = Instant::now();
+        let verdict = match &self.passwords {
+            Passwords::File(file) => file.check(login).await?,
+            Passwords::Elsewhere(logins) if logins.check(login).await? => Verdict::Valid(Arc::default()),
+            Passwords::Elsewhere(_) => Verdict::Rejected,
+        };
+        if let Verdict::Valid(groups) = &verdict {
+            let mut valid = self.valid.lock();
+            if valid.len() >= MAX_VALID {
+                valid.clear();
+            }
+            valid.insert(login.user.clone(), Valid { password, groups: Arc::clone(groups), since });
         }
-        let mut valid = self.valid.lock();
-        if valid.len() >= MAX_VALID {
-            valid.clear();
+        Ok(verdict)
+    }
+}
+
+/// The login of a request, in its extensions. A streamed response and a WebSocket end when it is revoked.
+#[derive(Debug, Clone, Default)]
+pub struct Verified(Arc<OnceLock<(Arc<ValidLogins>, Login)>>);
+
+impl Verified {
+    /// The login of a request. It is empty until a password has been verified.
+    #[must_use]
+    pub fn of<B>(request: &Request<B>) -> Self {
+        request.extensions().get().cloned().unwrap_or_default()
+    }
+
+    /// Records the password that admitted the request. The first one counts.
+    pub fn set(&self, logins: &Arc<ValidLogins>, login: &Login) {
+        self.0.get_or_init(|| (Arc::clone(logins), login.clone()));
+    }
+
+    /// Completes when the user has been removed, or the password replaced. A check that fails revokes nothing.
+    pub(crate) async fn revoked(self) {
+        let Some((logins, login)) = self.0.get() else { return std::future::pending().await };
+        loop {
+            time::sleep(VALID_FOR).await;
+            if logins.groups(login).await == Ok(None) {
+                return;
+            }
         }
-        valid.insert(login.user.clone(), (password, Instant::now()));
-        Ok(true)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-    use ottla_env::task::Runtime;
+    use ottla_env::sim::Sim;
 
     use super::*;
 
-    /// Knows alice, and counts the questions.
+    /// Knows alice until she is removed, and counts the questions.
     #[derive(Debug, Default)]
-    struct Alice(AtomicUsize);
+    struct Alice {
+        questions: AtomicUsize,
+        is_removed: AtomicBool,
+    }
 
     impl Logins for Alice {
         fn check<'l>(&'l self, login: &'l Login) -> Checking<'l> {
-            self.0.fetch_add(1, Ordering::Relaxed);
-            let is_valid = (login.user.as_str(), login.password.as_str()) == ("alice", "wonder");
+            self.questions.fetch_add(1, Ordering::Relaxed);
+            let is_valid = *login == of("alice", "wonder") && !self.is_removed.load(Ordering::Relaxed);
             Box::pin(async move { Ok(is_valid) })
         }
     }
 
+    fn of(user: &str, password: &str) -> Login {
+        Login { user: user.to_owned(), password: password.to_owned() }
+    }
+
     #[test]
     fn a_valid_login_is_checked_once_and_a_wrong_one_each_time() {
-        Runtime::new(1).unwrap().block_on(async {
+        Sim::new(1).run(async {
             let alice = Arc::new(Alice::default());
-            let logins = ValidLogins::new(Checker(Arc::clone(&alice) as _));
-            let check = async |user: &str, password: &str| {
-                logins.check(&Login { user: user.to_owned(), password: password.to_owned() }).await.unwrap()
-            };
+            let logins = ValidLogins::of(Arc::clone(&alice) as _);
+            let check = async |user: &str, password: &str| logins.groups(&of(user, password)).await.unwrap().is_some();
+            let questions = || alice.questions.load(Ordering::Relaxed);
             assert!(check("alice", "wonder").await && check("alice", "wonder").await);
-            assert_eq!(alice.0.load(Ordering::Relaxed), 1);
+            assert_eq!(questions(), 1);
             assert!(!check("alice", "guess").await && !check("alice", "guess").await && !check("bob", "wonder").await);
-            assert_eq!(alice.0.load(Ordering::Relaxed), 4);
+            assert_eq!(questions(), 4);
             assert!(!check("alice", "").await && !check("", "wonder").await && check("alice", "wonder").await);
-            assert_eq!(alice.0.load(Ordering::Relaxed), 4, "a wrong password does not end the login of its user");
+            assert_eq!(questions(), 4, "a wrong password does not end the login of its user");
         });
+    }
+
+    #[test]
+    fn a_response_ends_within_a_minute_after_its_user_is_removed() {
+        for (checked_s, removed_s) in (0..30).flat_map(|checked_s| [0, 1, 19, 21].map(|after| (checked_s, after))) {
+            Sim::new(1).run(async move {
+                let (alice, login) = (Arc::new(Alice::default()), of("alice", "wonder"));
+                let (logins, verified) = (ValidLogins::of(Arc::clone(&alice) as _), Verified::default());
+                verified.set(&logins, &login);
+                let revoked = async {
+                    verified.revoked().await;
+                    Instant::now()
+                };
+                let removed = async {
+                    // Another request of the user renews the remembered result.
+                    time::sleep(Duration::from_secs(checked_s)).await;
+                    assert!(logins.groups(&login).await.unwrap().is_some());
+                    time::sleep(Duration::from_secs(removed_s)).await;
+                    alice.is_removed.store(true, Ordering::Relaxed);
+                    Instant::now()
+                };
+                let (revoked, removed) = tokio::join!(revoked, removed);
+                assert!(revoked >= removed && revoked.saturating_duration_since(removed).as_secs() < 60);
+                assert_eq!(logins.groups(&login).await, Ok(None));
+            });
+        }
     }
 }

@@ -56,6 +56,10 @@ impl ReplyBody {
         Self { has_failed: Some(has_failed), ..self }
     }
 
+    pub(crate) fn is_streamed(&self) -> bool {
+        matches!(self.kind, Kind::Pieces(_))
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.as_ref().is_some_and(|flag| flag.load(Ordering::Acquire))
     }
@@ -152,4 +156,13 @@ pub fn json(status: StatusCode, value: &impl Serialize) -> Reply {
         Ok(body) => reply(status, JSON, body),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot write the response: {error}\n")),
     }
+}
+
+/// Redirects a browser to another page.
+#[must_use]
+pub fn redirect(to: &str) -> Reply {
+    let mut reply = text(StatusCode::SEE_OTHER, "");
+    let to = HeaderValue::from_str(to).unwrap_or_else(|_| HeaderValue::from_static("/"));
+    reply.headers_mut().insert(header::LOCATION, to);
+    reply
 }

@@ -26,16 +26,17 @@ use ottla_security::Transport;
 use ottla_security::http::HyperStream;
 use tokio::sync::oneshot;
 
-use crate::admission::{Admitted, Failure, Gate, Refused, Users, refusal};
+use crate::admission::{Admitted, Challenge, Failure, Gate, Refused, Users, refusal};
 use crate::auditor::Auditor;
 use crate::bearer::Groups;
 use crate::body::BODIES;
 use crate::budget::{Budget, Measured};
-use crate::caller::{Caller, User};
+use crate::caller::{Caller, LocalAddress, User};
 use crate::config::Sockets;
 use crate::hosts::Hosts;
 use crate::idle::Sending;
 use crate::listening::{Addresses, Bound, Listening, Socket, urls};
+use crate::logins::Verified;
 use crate::metrics::write_metrics;
 use crate::page::is_from_a_page;
 use crate::places::Place;
@@ -71,6 +72,11 @@ pub trait Handler: Send + Sync + 'static {
     /// Responds to a browser that asks whether a web page may send a request. Browsers ask without a login.
     fn preflight(&self, _request: &Request<Incoming>) -> Option<Reply> {
         None
+    }
+
+    /// Adds the credentials of a browser's session to a request before they are verified.
+    fn resume_session(&self, _request: &mut Request<Incoming>) -> Challenge {
+        Challenge::Header
     }
 
     /// Whether a listener on a loopback address refuses names that a web page can bind to it. A handler with rules of
@@ -144,9 +150,9 @@ impl<H: Handler> Shared<H> {
         if let Some(reply) = self.handler.preflight(request) {
             return Err(reply);
         }
-        let closed = self.gate.as_ref().and_then(Gate::users);
+        let closed = self.gate.as_ref().and_then(|gate| gate.users(LocalAddress::of(request)));
         let Some(users) = closed.as_ref().or(self.users.as_deref()) else { return Ok(client.into()) };
-        match users.admit(peer.to_canonical(), request.uri().path(), request.headers()).await {
+        match users.admit(peer.to_canonical(), request.uri().path(), request.headers(), &Verified::of(request)).await {
             Ok(admitted) => Ok(admitted),
             Err(Refused { reply, failure }) => {
                 if let Some(failure) = failure {
@@ -368,7 +374,7 @@ async fn connection<H: Handler>(
 ) {
     let used = Arc::clone(place.used());
     let served = async {
-        let address = peer.ip().to_canonical();
+        let (address, local) = (peer.ip().to_canonical(), LocalAddress(stream.local_addr()?.ip().to_canonical()));
         let (transport, name) = match tls {
             Some(tls) => {
                 let rejected = |error: &io::Error| {
@@ -390,7 +396,7 @@ async fn connection<H: Handler>(
             }
             None => Caller::Anybody(address),
         };
-        serve(HyperStream::new(transport), client, peer.ip(), shared, place).await
+        serve(HyperStream::new(transport), client, peer.ip(), local, shared, place).await
     };
     tokio::select! {
         biased;
@@ -405,6 +411,7 @@ async fn serve<H: Handler>(
     mut stream: HyperStream,
     client: Caller,
     peer: IpAddr,
+    local: LocalAddress,
     shared: Arc<Shared<H>>,
     place: Place,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -417,6 +424,9 @@ async fn serve<H: Handler>(
         let (work, shared, place, client) = (place.work(), Arc::clone(&shared), place.clone(), client.clone());
         async move {
             let (method, began) = (request.method().clone(), Instant::now());
+            let (login, challenge) = (Verified::default(), shared.handler.resume_session(&mut request));
+            request.extensions_mut().insert(login.clone());
+            request.extensions_mut().insert(local);
             let admitted = shared.admit(peer, client, &request, &place).await;
             let metrics = if admitted.is_ok() { shared.metrics(&request) } else { None };
             let reply = match (metrics, admitted) {
@@ -435,7 +445,7 @@ async fn serve<H: Handler>(
                 (None, Err(reply)) => reply,
             };
             shared.budget.requests.count(&method, reply.status(), began.elapsed());
-            Ok::<_, Infallible>(reply.map(|body| Sending { body, work }))
+            Ok::<_, Infallible>(challenge.apply(reply).map(|body| Sending::new(body, work, login)))
         }
     });
     if is_http2 {

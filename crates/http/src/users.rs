@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use md5::{Digest as _, Md5};
-use ottla_config::java_properties::{self, Property};
 use ottla_env::fs;
 use ottla_security::Secret;
 use ottla_security::sasl::jaas::JaasConfig;
@@ -20,6 +18,7 @@ use crate::admission::{Source, Users};
 use crate::bearer::{PREFIX, Provider};
 use crate::logins::{Checker, Logins, ValidLogins};
 use crate::properties::ROWS;
+use crate::user_file::UserFile;
 
 /// Begins the name of Kafka Connect's login module, whose users have no roles.
 const KAFKA: &str = "org.apache.kafka.";
@@ -46,36 +45,7 @@ pub struct Authentication {
     checker: Option<Checker>,
 }
 
-/// A password in a file of users.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Password {
-    Plain(Secret),
-    /// The digest in hexadecimal digits.
-    Md5(Secret),
-}
-
-impl Password {
-    /// Reads a password as Jetty writes it.
-    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
-        match text.split_once(':') {
-            Some(("MD5", digest)) => Ok(Self::Md5(Secret::from(digest.to_ascii_lowercase()))),
-            Some(("OBF" | "CRYPT", _)) => Err("OBF and CRYPT passwords are not supported"),
-            _ => Ok(Self::Plain(Secret::from(text))),
-        }
-    }
-
-    pub(crate) fn is(&self, given: &str) -> bool {
-        match self {
-            Self::Plain(password) => *password == Secret::from(given),
-            Self::Md5(digest) => {
-                let given: String = Md5::digest(given).iter().map(|byte| format!("{byte:02x}")).collect();
-                *digest == Secret::from(given)
-            }
-        }
-    }
-}
-
-fn list(value: &str) -> Vec<String> {
+pub(crate) fn list(value: &str) -> Vec<String> {
     value.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
@@ -131,7 +101,7 @@ impl Authentication {
                 "{PREFIX}jwks.endpoint.url has no effect: add BEARER to authentication.method"
             )));
         }
-        let source = self.is_basic.then(|| self.source()).transpose()?;
+        let source = self.is_basic.then(|| self.logins()).transpose()?.map(Source::Logins);
         let mut users = Users::new(&self.realm, self.open_paths.clone(), source);
         if self.is_bearer {
             users.roles = self.required_roles().to_vec();
@@ -148,8 +118,8 @@ impl Authentication {
         if self.roles.iter().any(|role| role.starts_with('*')) { &[] } else { &self.roles }
     }
 
-    /// Reads the users that have a password.
-    fn source(&self) -> io::Result<Source> {
+    /// The users that have a password.
+    fn logins(&self) -> io::Result<Arc<ValidLogins>> {
         let Self { realm, login_config, .. } = self;
         if login_config.is_empty() {
             if let Some(checker) = &self.checker {
@@ -158,7 +128,7 @@ impl Authentication {
                         "authentication.roles requires a user file: specify it in java.security.auth.login.config",
                     ));
                 }
-                return Ok(Source::Checker(Arc::new(ValidLogins::new(checker.clone()))));
+                return Ok(ValidLogins::of(Arc::clone(&checker.0)));
             }
             return Err(invalid(
                 "java.security.auth.login.config must specify the file that contains the login module",
@@ -172,32 +142,8 @@ impl Authentication {
             module.option("file").map(Secret::reveal).filter(|_| module.simple_module() == "PropertyFileLoginModule");
         let file = file
             .ok_or_else(|| invalid(format!("{login_config}: {realm} is not a PropertyFileLoginModule with a file")))?;
-        let has_roles = !module.module.starts_with(KAFKA);
-        let passwords = self.passwords(&read_file("file", file)?, has_roles);
-        let passwords = passwords.map_err(|cause| invalid(format!("{file}: {cause}")))?;
-        Ok(Source::File(passwords))
-    }
-
-    /// Reads the lines of users. Those without a role that is needed cannot log in.
-    fn passwords(&self, text: &str, has_roles: bool) -> Result<BTreeMap<String, Password>, String> {
-        let lines = java_properties::parse("", text.as_bytes());
-        let mut passwords = BTreeMap::new();
-        for Property { key: user, value, line } in
-            lines.map_err(|error| format!("line {}: {}", error.line, error.what))?
-        {
-            let (password, roles) = match value.split_once(',') {
-                Some((password, roles)) if has_roles => (password.trim(), list(roles)),
-                _ => (value.trim(), Vec::new()),
-            };
-            if password.is_empty() {
-                return Err(format!("line {line} is not USER: PASSWORD"));
-            }
-            let may = |needed: &String| needed.starts_with('*') || roles.contains(needed);
-            if !has_roles || self.roles.is_empty() || self.roles.iter().any(may) {
-                passwords.insert(user, Password::parse(password)?);
-            }
-        }
-        if passwords.is_empty() { Err("no user is allowed to log in".to_owned()) } else { Ok(passwords) }
+        let required = (!module.module.starts_with(KAFKA)).then(|| self.required_roles().to_vec());
+        Ok(ValidLogins::of_file(UserFile::with_groups(file, required)?))
     }
 }
 
@@ -213,6 +159,7 @@ mod tests {
     use crate::admission::Refused;
     use crate::basic_authorization;
     use crate::caller::{Caller, User};
+    use crate::logins::Verified;
 
     const USERS: &str =
         "# people\nalice: wonder,admin\nbob: MD5:9F9D51BC70EF21CA5C14F307980A29D8,developer\ncarol: x\n";
@@ -239,7 +186,12 @@ mod tests {
         if let Some(login) = login {
             headers.insert(header::AUTHORIZATION, basic_authorization(login).parse().unwrap());
         }
-        let admitted = Runtime::new(1).unwrap().block_on(users.admit(Ipv4Addr::LOCALHOST.into(), path, &headers));
+        let admitted = Runtime::new(1).unwrap().block_on(users.admit(
+            Ipv4Addr::LOCALHOST.into(),
+            path,
+            &headers,
+            &Verified::default(),
+        ));
         admitted.map(|admitted| admitted.caller).map_err(Box::new)
     }
 

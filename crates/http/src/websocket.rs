@@ -20,6 +20,7 @@ use ottla_security::sha1;
 use tokio::sync::mpsc;
 
 use crate::body::BadRequest;
+use crate::logins::Verified;
 use crate::media::header_text;
 use crate::places::Place;
 use crate::reply::Reply;
@@ -43,6 +44,7 @@ const PING_PAUSE: Duration = Duration::from_secs(30);
 
 const NORMAL: u16 = 1000;
 const PROTOCOL_ERROR: u16 = 1002;
+const POLICY_VIOLATION: u16 = 1008;
 const TOO_LARGE: u16 = 1009;
 
 /// A message to a client.
@@ -69,12 +71,13 @@ pub fn websocket(mut request: Request<Incoming>, messages: mpsc::Receiver<Messag
     let accept = accept
         .ok_or_else(|| BadRequest::new(StatusCode::BAD_REQUEST, "this endpoint requires a WebSocket connection"))?;
     let place = request.extensions_mut().remove::<Place>();
+    let login = Verified::of(&request);
     let upgrade = upgrade::on(&mut request);
     task::spawn("websocket", async move {
         let _held = place.map(|place| (place.work(), place));
         // The connection may have ended before the response was sent.
         let Ok(connection) = upgrade.await else { return };
-        if let Err(error) = (WebSocket { connection, received: Vec::new() }).serve(messages).await {
+        if let Err(error) = (WebSocket { connection, received: Vec::new() }).serve(messages, login).await {
             tracing::debug!(%error, "WebSocket closed");
         }
     });
@@ -94,9 +97,11 @@ struct WebSocket {
 }
 
 impl WebSocket {
-    async fn serve(&mut self, mut messages: mpsc::Receiver<Message>) -> io::Result<()> {
+    async fn serve(&mut self, mut messages: mpsc::Receiver<Message>, login: Verified) -> io::Result<()> {
+        let mut revoked = Box::pin(login.revoked());
         loop {
             tokio::select! {
+                () = &mut revoked => return self.close(POLICY_VIOLATION, "the login is no longer valid").await,
                 message = messages.recv() => match message {
                     Some(Message::Text(text)) => self.write(TEXT, text.as_bytes()).await?,
                     Some(Message::Close(status, reason)) => return self.close(status, &reason).await,

@@ -1,19 +1,22 @@
 //! Who may use the HTTP servers of a node.
 //!
 //! Schema registry, REST proxy and SQL server are clients of the cluster with the rights of the node. What a user may
-//! do, the authorizer says. Without users of its own, such a server may therefore be open only as far as a Kafka
+//! do, the authorizer says. Without users of its own, such a server is therefore open only at the addresses of a Kafka
 //! listener without a login, and only while no authorizer protects the cluster. Otherwise it answers 401, and names the
 //! way out.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use ottla_broker::ServerContext;
-use ottla_broker::security::node_security::NodeSecurity;
-use ottla_console::{Access, Options};
+use ottla_console::Admission;
 use ottla_http::Sockets;
 use ottla_metadata::config::BrokerConfig;
-use ottla_metadata::config::listeners::{Address, HttpListener, Listener, SecurityProtocol};
+use ottla_metadata::config::listeners::{HttpListener, Listener, SecurityProtocol};
 use ottla_security::ssl::ClientAuth;
+
+use crate::http::KEY as CONSOLE;
+use crate::http_config::is_default;
+use crate::reach::Reach;
 
 /// The property with which a node makes tokens for users without knowing their passwords.
 const TOKEN_KEY: &str = "delegation.token.secret.key";
@@ -22,12 +25,12 @@ const TOKEN_KEY: &str = "delegation.token.secret.key";
 /// does not know the passwords of its users, and connects to the cluster as them.
 pub(crate) fn guarded(
     sockets: Sockets,
-    server: &ServerContext,
-    key: &str,
+    reach: &Arc<Reach>,
+    key: &'static str,
     listener: &HttpListener,
     needs_tokens: bool,
 ) -> Sockets {
-    let config = &*server.config;
+    let config = &*reach.config;
     let way_out = match sockets.has_users() || wants_certificates(config, key, listener) {
         true if needs_tokens && lacks_tokens(config) => format!(
             "this server requires delegation tokens to act on behalf of users whose passwords it does not have: set \
@@ -39,25 +42,28 @@ pub(crate) fn guarded(
              required client certificates, or set {key}.authentication.method=BASIC without a user file"
         ),
         true => return sockets,
-        false => return following_listeners(sockets, server, key, listener),
+        false => return following_listeners(sockets, reach, key, listener),
     };
     warn_of_closed(key, listener, &way_out);
     sockets.for_nobody(&way_out)
 }
 
-/// Keeps a server without users closed whenever the Kafka listeners admit no such client.
-fn following_listeners(sockets: Sockets, server: &ServerContext, key: &str, listener: &HttpListener) -> Sockets {
-    let (config, security, address) = (Arc::clone(&server.config), Arc::clone(&server.security), listener.bind.clone());
-    let remedy = users(&config, key);
-    let way_out = move || refusal(&config, &security, &address).map(|cause| format!("{cause}: {remedy}"));
-    // A running listener changes whom it admits only through `ssl.client.auth`, or by opening.
-    let can_change = server.config.authorizer_class_name.is_empty()
-        && (server.config.broker_listeners().any(|listener| listener.protocol == SecurityProtocol::Ssl)
-            || !server.security.closed_listeners().is_empty());
-    match way_out().inspect(|way_out| warn_of_closed(key, listener, way_out)) {
-        _ if can_change => sockets.closed_while(way_out),
-        Some(way_out) => sockets.for_nobody(&way_out),
-        None => sockets,
+/// Keeps a server without users closed wherever the Kafka listeners admit no such client.
+fn following_listeners(sockets: Sockets, reach: &Arc<Reach>, key: &'static str, listener: &HttpListener) -> Sockets {
+    let (reach, remedy) = (Arc::clone(reach), users(&reach.config, key));
+    let is_plaintext = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
+    // Only a listener with TLS or SASL can change whom it admits.
+    let is_always_open = match listener.bind.is_loopback() {
+        true => reach.config.broker_listeners().any(is_plaintext),
+        false => {
+            reach.config.broker_listeners().all(is_plaintext)
+                && refusal(&reach, key, Ipv6Addr::UNSPECIFIED.into()).is_none()
+        }
+    };
+    let way_out = move |local| refusal(&reach, key, local).map(|cause| format!("{cause}: {remedy}"));
+    match way_out(Ipv4Addr::LOCALHOST.into()).inspect(|way_out| warn_of_closed(key, listener, way_out)) {
+        None if is_always_open => sockets,
+        _ => sockets.closed_while(way_out),
     }
 }
 
@@ -65,22 +71,24 @@ fn warn_of_closed(key: &str, listener: &HttpListener, way_out: &str) {
     tracing::warn!(event = "http_server_closed", listener = key, address = %listener.bind, "requests are rejected with 401 because {way_out}");
 }
 
-/// Warns if remote browsers can use the permissions that `User:ANONYMOUS` has on a private listener.
-pub(crate) fn warn_of_anonymous_console(
-    options: &Options,
-    config: &BrokerConfig,
-    security: &NodeSecurity,
-    key: &str,
-    listener: &HttpListener,
-) {
-    let has_users = options.listen.has_users() || wants_certificates(config, key, listener);
-    let is_remote = options.access != Access::None && !options.console_hosts.is_empty();
-    if is_remote && !has_users && !config.authorizer_class_name.is_empty() && admits_strangers(config, security) {
-        tracing::warn!(
-            event = "console_anonymous",
-            remedy = users(config, key),
-            "the console does not authenticate its users, who have the permissions of User:ANONYMOUS"
-        );
+/// Whom the console and the metrics admit at an address, beside the users of their listener.
+pub(crate) fn of_console(reach: &Reach, local: IpAddr) -> Admission {
+    // With host names, the operator has opened the console to other machines.
+    let is_opened = !reach.config.ottla_console_hosts.is_empty();
+    Admission {
+        anonymous: reach.admits_anonymous(local) || is_opened && reach.is_unsecured(),
+        passwords: reach.has_sasl(local) || is_opened,
+    }
+}
+
+/// Whether the operator has configured the metrics for everybody who reaches the listener, like those of an exporter.
+pub(crate) fn has_public_metrics(config: &BrokerConfig) -> bool {
+    let own = |name: &str| config.settings.get(&format!("{CONSOLE}.{name}")).map(|setting| setting.value.trim());
+    let has_users = own("authentication.method").is_some_and(|method| !["", "NONE"].contains(&&*method.to_uppercase()))
+        || config.ottla_http_listener.as_ref().is_some_and(|listener| wants_certificates(config, CONSOLE, listener));
+    match own("authentication.skip.paths") {
+        Some(paths) => paths == "/metrics",
+        None => !has_users && !is_default(config, CONSOLE),
     }
 }
 
@@ -117,18 +125,15 @@ fn users(config: &BrokerConfig, key: &str) -> String {
 }
 
 /// Why strangers may not use a server at this address.
-fn refusal(config: &BrokerConfig, security: &NodeSecurity, address: &Address) -> Option<&'static str> {
-    if !config.authorizer_class_name.is_empty() {
+fn refusal(reach: &Reach, key: &str, local: IpAddr) -> Option<&'static str> {
+    if !reach.config.authorizer_class_name.is_empty() {
         return Some("authorizer.class.name is set, but this server does not authenticate users");
     }
-    let mut open = config.broker_listeners().filter(|listener| security.admits_anonymous(&listener.name));
-    let reaches_as_far = open.any(|listener| address.is_loopback() || !listener.bind.is_loopback());
-    (!reaches_as_far).then_some("no Kafka listener accepts unauthenticated clients from that network")
-}
-
-/// Whether a client without a login and without a certificate reaches the node by Kafka's protocol.
-pub(crate) fn admits_strangers(config: &BrokerConfig, security: &NodeSecurity) -> bool {
-    config.broker_listeners().any(|listener| security.admits_anonymous(&listener.name))
+    // If other machines reach an unsecured node at all, the operator may give them a server on another interface.
+    let is_chosen =
+        || !is_default(&reach.config, key) && reach.is_unsecured() && reach.addresses().any(|ip| !ip.is_loopback());
+    (!reach.admits_anonymous(local) && !is_chosen())
+        .then_some("no Kafka listener accepts unauthenticated clients at this address")
 }
 
 /// Whether the clients of a Kafka listener prove who they are, by a login or by a certificate.

@@ -14,14 +14,13 @@ use ottla_env::{supervisor, time, watch};
 use ottla_http::HttpServer;
 use ottla_metadata::config::BrokerConfig;
 
-use crate::admission::warn_of_anonymous_console;
 use crate::budgets::Budgets;
 use crate::http_config::{http_config, served, sockets};
 use crate::schema_registry;
 use crate::status::Status;
 use crate::users::ClusterUsers;
 
-const KEY: &str = "ottla.http.listener";
+pub(crate) const KEY: &str = "ottla.http.listener";
 /// Time between two signs of life of the worker threads.
 const BEAT: Duration = Duration::from_secs(1);
 
@@ -60,7 +59,6 @@ impl Http {
             },
             console_hosts: config.ottla_console_hosts.clone(),
         };
-        warn_of_anonymous_console(&options, config, security, KEY, listener);
         let outcome = ottla_console::start(options, Arc::clone(&status) as _).await;
         let server = served(outcome, config, KEY, listener, "console and metrics")?;
         let beating = server.is_some().then(|| {

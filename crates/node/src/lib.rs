@@ -15,6 +15,7 @@ mod connect;
 mod control_plane;
 mod controller;
 mod delay;
+mod host_acls;
 mod http;
 mod http_config;
 mod links;
@@ -24,6 +25,7 @@ mod node;
 #[cfg(any(feature = "rest-proxy", feature = "sql"))]
 mod on_demand;
 mod preflight;
+mod reach;
 mod remote_log;
 #[cfg(feature = "rest-proxy")]
 mod rest_proxy;

@@ -1,15 +1,18 @@
 //! HTTP servers that are clients of the node's own broker, and start with their first use: the SQL server and the REST
 //! proxy.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use ottla_broker::{Broker, ServerContext};
+use ottla_broker::Broker;
 use ottla_http::{HttpConfig, OnDemand, Service};
+use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::listeners::HttpListener;
 
-use crate::admission::{self, guarded};
+use crate::admission::guarded;
 use crate::budgets::Budgets;
 use crate::http_config::{http_config, is_default, served, sockets};
+use crate::reach::Reach;
 use crate::users::ClusterUsers;
 
 /// What the configuration and the command line have of a server.
@@ -37,13 +40,13 @@ pub(crate) async fn start<S: Service>(
     wanted: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<Option<OnDemand>> {
     let Place { key, listener: Some(listener), needs_tokens, serves_console } = place else { return Ok(None) };
-    if !may_serve(&broker.server, key) {
+    if !may_serve(&broker.config, &users.status.reach, key) {
         return Ok(None);
     }
     let http = http_config(&broker.config, key, listener)?;
     let is_bearer_only = http.authentication.is_bearer && !http.authentication.is_basic;
     let needs_tokens = needs_tokens && !http.authentication.needs_logins() && !is_bearer_only;
-    let listen = guarded(sockets(&http, key, listener, users).await?, &broker.server, key, listener, needs_tokens);
+    let listen = guarded(sockets(&http, key, listener, users).await?, &users.status.reach, key, listener, needs_tokens);
     let listen = listen.with_budget(budgets.of(key));
     let listen = if serves_console { listen.with_own_clients() } else { listen };
     let config = {
@@ -56,8 +59,7 @@ pub(crate) async fn start<S: Service>(
 
 /// Whether the server is there at all. One that the operator has not chosen is for first tries, and not for a cluster
 /// that is protected.
-fn may_serve(server: &ServerContext, key: &str) -> bool {
-    let config = &server.config;
+fn may_serve(config: &BrokerConfig, reach: &Reach, key: &str) -> bool {
     !is_default(config, key)
-        || config.authorizer_class_name.is_empty() && admission::admits_strangers(config, &server.security)
+        || config.authorizer_class_name.is_empty() && reach.admits_anonymous(Ipv4Addr::LOCALHOST.into())
 }

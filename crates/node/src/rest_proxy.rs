@@ -1,11 +1,13 @@
 //! The REST proxy of a node, if `ottla.rest.listener` names its address. It starts with the first connection.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_broker::Broker;
+use ottla_console::Node as _;
 use ottla_http::{Bearer, HttpConfig, OnDemand, User, url_for_member, url_for_user};
-use ottla_rest_proxy::{Connecting, RestConfig, RestProxy, UserClient, UserClients};
+use ottla_rest_proxy::{Connecting, Refusing, RestConfig, RestProxy, UserClient, UserClients};
 
 use crate::budgets::Budgets;
 use crate::on_demand::{self, Place};
@@ -68,6 +70,10 @@ impl UserClients for Own {
         let connection = self.users.bearers.connect(token)?;
         let registry = self.schemas.as_deref().map(|schemas| url_for_member(schemas, &user.name, groups));
         Ok(UserClient { until: Some(connection.until()), client: connection.client, registry })
+    }
+
+    fn refusal<'u>(&'u self, user: &'u User, groups: &'u [String], local: IpAddr) -> Refusing<'u> {
+        self.users.status.host_refusal(&user.name, groups, user.address, local)
     }
 
     fn admits_everybody(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_broker::Broker;
+use ottla_broker::ServerContext;
 use ottla_broker::security::Principal;
 use ottla_broker::security::authorizer::{Requester, Resource};
 use ottla_broker::security::decision::Decision;
@@ -11,7 +11,7 @@ use ottla_client::rights::{Access, ResourceType, Rights};
 
 /// Asks the authorizer of the cluster about users of the HTTP servers.
 pub(crate) struct ClusterRights {
-    broker: Arc<Broker>,
+    node: Arc<ServerContext>,
     /// The name of the server in log lines.
     server: &'static str,
 }
@@ -23,11 +23,11 @@ impl fmt::Debug for ClusterRights {
 }
 
 /// The rights of the users of a server; `None` in a cluster without an authorizer, where everybody may do everything.
-pub(crate) fn rights(broker: &Arc<Broker>, server: &'static str) -> Option<Arc<dyn Rights>> {
-    if broker.config.authorizer_class_name.is_empty() {
+pub(crate) fn rights(node: &Arc<ServerContext>, server: &'static str) -> Option<Arc<dyn Rights>> {
+    if node.config.authorizer_class_name.is_empty() {
         return None;
     }
-    Some(Arc::new(ClusterRights { broker: Arc::clone(broker), server }))
+    Some(Arc::new(ClusterRights { node: Arc::clone(node), server }))
 }
 
 fn resource<'a>(access: &Access<'a>) -> Resource<'a> {
@@ -66,7 +66,7 @@ impl Rights for ClusterRights {
     }
 
     fn allows_member(&self, access: &Access<'_>, groups: &[String]) -> bool {
-        let server = &self.broker.server;
+        let server = &self.node;
         self.denial(access, groups, |asked| {
             let is_allowed =
                 server.authorizer.allows_member(asked.requester, asked.groups, asked.operation, asked.resource);
@@ -76,6 +76,6 @@ impl Rights for ClusterRights {
     }
 
     fn log_denied_member(&self, access: &Access<'_>, groups: &[String]) {
-        self.denial(access, groups, |denial| denial.reject(&self.broker.server, self.server));
+        self.denial(access, groups, |denial| denial.reject(&self.node, self.server));
     }
 }

@@ -30,7 +30,7 @@ pub(crate) async fn start(
 ) -> anyhow::Result<Option<HttpServer>> {
     let Some(listener) = &broker.config.ottla_schema_registry_listener else { return Ok(None) };
     let listen = sockets(&http_config(&broker.config, KEY, listener)?, KEY, listener, users).await?;
-    let listen = guarded(listen, &broker.server, KEY, listener, false).with_budget(budgets.of(KEY));
+    let listen = guarded(listen, &users.status.reach, KEY, listener, false).with_budget(budgets.of(KEY));
     let client = {
         let broker = Arc::clone(broker);
         Box::new(move || client(&broker, "schema-registry"))
@@ -43,7 +43,7 @@ pub(crate) async fn start(
         compatibility_level: Level::default(),
         client,
     };
-    let outcome = ottla_schema_registry::start_with_rights(options, rights(broker, "schema registry")).await;
+    let outcome = ottla_schema_registry::start_with_rights(options, rights(&broker.server, "schema registry")).await;
     served(outcome, &broker.config, KEY, listener, "schema registry")
 }
 

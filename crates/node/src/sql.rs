@@ -68,8 +68,12 @@ fn is_node(broker: &Broker, host: &str) -> bool {
 /// The properties of the server; `None` while the node is not in the metadata.
 fn config(broker: &Arc<Broker>, http: &HttpConfig, schemas: Option<&str>, connect: Option<&str>) -> Option<SqlConfig> {
     let client = schema_registry::client(broker, "sql")?;
-    let mut config =
-        SqlConfig { client, listener: http.clone(), rights: rights(broker, "SQL server"), ..SqlConfig::default() };
+    let mut config = SqlConfig {
+        client,
+        listener: http.clone(),
+        rights: rights(&broker.server, "SQL server"),
+        ..SqlConfig::default()
+    };
     let nodes = Arc::clone(broker);
     config.members.are_nodes(move |host| is_node(&nodes, host));
     // Servers ask each other for the rows of their tables.

@@ -1,6 +1,7 @@
 //! [`Status`]: what the HTTP server knows of its node. Parts appear while the node starts.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -12,11 +13,14 @@ use ottla_broker::security::node_security::NodeSecurity;
 use ottla_broker::telemetry::PushedMetrics;
 use ottla_broker::{Broker, ServerContext};
 use ottla_client::config::TlsConfig;
-use ottla_console::{Check, ClientMetrics, Connecting, Entrance, Figures, Node, Probe, Rebalance, Servers};
+use ottla_client::rights::Rights;
+use ottla_console::{
+    Admission, Check, ClientMetrics, Connecting, Entrance, Figures, Node, Probe, Rebalance, Refusing, Servers,
+};
 use ottla_controller::QuorumController;
 use ottla_env::task::Workers;
 use ottla_env::time::{self, Instant};
-use ottla_http::{Bearer, User};
+use ottla_http::{Bearer, Logins, User};
 use ottla_link::service::Links;
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::listeners::{Address, SecurityProtocol};
@@ -26,11 +30,14 @@ use ottla_security::ClientSecurity;
 use ottla_security::sasl::token_verifier::TokenVerifier;
 use parking_lot::Mutex;
 
-use crate::admission::{admits_strangers, lacks_logins, lacks_tokens};
+use crate::admission::{self, lacks_logins, lacks_tokens};
 use crate::budgets::Budgets;
 use crate::catch_up::{CatchUp, quorum_lag, replica_lag};
+use crate::host_acls::HostAcls;
 use crate::http_config::offers_bearer;
 use crate::metrics;
+use crate::reach::Reach;
+use crate::rights::rights;
 use crate::schema_subjects::ignored_rules;
 use crate::users::ClusterUsers;
 
@@ -60,6 +67,8 @@ pub(crate) struct Status {
     budgets: Arc<Budgets>,
     security: Arc<NodeSecurity>,
     pub(crate) audit: AuditLog,
+    pub(crate) reach: Arc<Reach>,
+    host_acls: HostAcls,
     users: OnceLock<Weak<ClusterUsers>>,
     /// Protocols, names and addresses of the listeners for clients, in the order in which the console prefers them.
     entrances: Vec<(SecurityProtocol, String, String)>,
@@ -108,6 +117,8 @@ impl Status {
             budgets: Arc::clone(budgets),
             security: Arc::clone(security),
             audit: audit.clone(),
+            reach: Arc::new(Reach::new(config, bound, security)),
+            host_acls: HostAcls::default(),
             users: OnceLock::new(),
             entrances,
             host_names: bound.iter().map(|bound| bound.listener.advertised.host.clone()).collect(),
@@ -417,9 +428,26 @@ impl Node for Status {
         self.servers.get().cloned().unwrap_or_default()
     }
 
-    fn admits_anybody(&self) -> bool {
-        // A controller without a broker has no users to ask for.
-        !self.config.roles.broker || admits_strangers(&self.config, &self.security)
+    fn admission(&self, local: IpAddr) -> Admission {
+        admission::of_console(&self.reach, local)
+    }
+
+    fn has_public_metrics(&self) -> bool {
+        admission::has_public_metrics(&self.config)
+    }
+
+    fn logins(&self) -> Option<Arc<dyn Logins>> {
+        Some(self.users.get()?.upgrade()?)
+    }
+
+    fn rights(&self) -> Option<Arc<dyn Rights>> {
+        rights(self.server.get()?, "console")
+    }
+
+    fn host_refusal<'a>(&'a self, user: &'a str, groups: &'a [String], client: IpAddr, local: IpAddr) -> Refusing<'a> {
+        Box::pin(async move {
+            self.host_acls.refusal(self.broker.get()?, &self.reach, (user, groups), (client, local)).await
+        })
     }
 
     fn lag_trend(&self, group: &str) -> Vec<(i64, i64)> {

@@ -44,5 +44,5 @@ mod v2;
 mod v3;
 
 pub use config::{Properties, RestConfig};
-pub use proxies::{Connecting, UserClient, UserClients};
+pub use proxies::{Connecting, Refusing, UserClient, UserClients};
 pub use server::{RestProxy, start};

@@ -10,6 +10,7 @@
 
 use std::fmt;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,6 +55,9 @@ pub struct UserClient {
 /// The connection of a user; `None` for that of the proxy. The error says why there is none.
 pub type Connecting<'u> = Pin<Box<dyn Future<Output = Result<Option<UserClient>, String>> + Send + 'u>>;
 
+/// The reason for refusing a request, if there is one.
+pub type Refusing<'u> = Pin<Box<dyn Future<Output = Option<String>> + Send + 'u>>;
+
 /// Knows how the users of a proxy reach the cluster with their own permissions.
 pub trait UserClients: fmt::Debug + Send + Sync + 'static {
     /// The connection of a user.
@@ -66,6 +70,11 @@ pub trait UserClients: fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn of_token(&self, _user: &User, _token: &Bearer, _groups: &[String]) -> Result<UserClient, String> {
         Err("bearer tokens cannot be passed on to the cluster".to_owned())
+    }
+
+    /// Why the connection of a user must not serve a request that arrived at the address `local`, if it must not.
+    fn refusal<'u>(&'u self, _user: &'u User, _groups: &'u [String], _local: IpAddr) -> Refusing<'u> {
+        Box::pin(async { None })
     }
 
     /// Whether a client without a login may use the connection of the proxy.

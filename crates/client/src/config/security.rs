@@ -163,6 +163,27 @@ impl SecurityConfig {
         has_sasl && (mechanism == "PLAIN" || mechanism.starts_with("SCRAM-"))
     }
 
+    /// Whether clients prove an identity, with SASL or with a certificate.
+    #[must_use]
+    pub fn has_credentials(&self) -> bool {
+        let keys = ["ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
+        match self.get("security.protocol").unwrap_or("PLAINTEXT") {
+            "PLAINTEXT" => false,
+            "SSL" => keys.iter().any(|name| self.get(name).is_some()),
+            _ => true,
+        }
+    }
+
+    /// The user and the password, if clients log in with them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn password(&self) -> Option<(String, Secret)> {
+        match self.has_password().then(|| self.login()) {
+            Some(Ok(LoginSource::Fixed(login))) if !login.is_token => Some((login.user, login.password)),
+            _ => None,
+        }
+    }
+
     /// Uses a TLS configuration in place of the `ssl.*` properties. `security.protocol` says whether there is TLS.
     pub fn set_tls(&mut self, tls: TlsConfig) {
         self.tls = Some(tls);

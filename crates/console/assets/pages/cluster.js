@@ -28,15 +28,19 @@ function traffic(id, signal) {
     chart("Produce latency", [{ name: "p99", value: (p) => p.produce_p99_ms }, { name: "median", value: (p) => p.produce_p50_ms }], ms),
     chart("Fetch latency", [{ name: "p99", value: (p) => p.fetch_p99_ms }, { name: "median", value: (p) => p.fetch_p50_ms }], ms),
   ];
+  const heading = h("h2", {}, "This node", h("small", {}, `node ${id}, averaged over ${AVERAGE_MS / 1000} s`));
+  const parts = [heading, h("div", { class: "charts" }, charts.map((one) => one.element))], denied = new AbortController();
   let points = [];
-  repeat(signal, 2, async () => {
-    const latest = await api(`/live?since=${points.at(-1)?.at_ms ?? 0}`);
+  repeat(AbortSignal.any([signal, denied.signal]), 2, async () => {
+    const latest = await api(`/live?since=${points.at(-1)?.at_ms ?? 0}`).catch((error) => {
+      if (error.status === 403) { denied.abort(); parts.forEach((part) => { part.style.display = "none"; }); }
+      throw error;
+    });
     points = [...points, ...latest.points].slice(-900);
     const [rates, latencies] = [smooth(points, RATES, AVERAGE_MS), smooth(points, LATENCIES, AVERAGE_MS, true)];
     charts.forEach((one, i) => one.draw(i < 2 ? rates : latencies));
   });
-  const heading = h("h2", {}, "This node", h("small", {}, `node ${id}, averaged over ${AVERAGE_MS / 1000} s`));
-  return [heading, h("div", { class: "charts" }, charts.map((one) => one.element))];
+  return parts;
 }
 
 const nodes = ({ nodes, node_id }) => table([

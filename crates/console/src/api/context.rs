@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_actions::{Fault, Host, Scope, Servers};
+use ottla_actions::{ANONYMOUS, Fault, Host, Scope, Servers};
 use ottla_admin::report::GroupHistory;
 use ottla_records::Records;
 use serde_json::{Value, json};
@@ -27,9 +27,9 @@ impl Context {
         Scope::hosted(Arc::<Self>::clone(self), self.is_read_only)
     }
 
-    /// The cluster, after the console has checked the user's login.
-    pub(super) async fn admitted(&self) -> Result<&Cluster, Fault> {
-        self.cluster.check_login(&self.user).await.map(|()| &*self.cluster)
+    /// The cluster, for a user who may see the metrics of its node.
+    pub(super) fn observed(&self) -> Result<&Cluster, Fault> {
+        self.cluster.observer(&self.user).map(|_| &*self.cluster)
     }
 }
 
@@ -43,7 +43,7 @@ impl Host for Context {
     }
 
     fn identity(&self) -> Result<(&str, &[String]), Fault> {
-        Ok((self.cluster.checked_name(&self.user)?, &*self.user.groups))
+        Ok((self.user.name.as_deref().unwrap_or(ANONYMOUS), &*self.user.groups))
     }
 
     fn shows_topic(&self, topic: &str) -> bool {

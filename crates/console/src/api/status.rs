@@ -29,6 +29,13 @@ pub(super) fn describe(context: &Context) -> Value {
         described["cluster"] = json!(visitor.cluster());
         described["clusters"] = json!(visitor.clusters());
         described["user"] = json!(visitor.user());
+        described["has_session"] = json!(visitor.user().is_some());
+    } else {
+        let user = &context.user;
+        described["user"] = json!(user.name);
+        described["has_session"] = json!(user.has_session);
+        described["can_log_in"] =
+            json!(node.has_authorizer() && user.admission.passwords && node.entrance_of("").is_some());
     }
     described
 }

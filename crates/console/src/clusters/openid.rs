@@ -26,7 +26,7 @@ use serde_json::Value;
 use super::claims::{self, ClaimNames};
 use super::config::ConsoleConfig;
 use super::roles::Person;
-use super::sessions::{Kept, unguessable};
+use crate::sessions::{Kept, unguessable};
 
 /// Time limit for a login at the provider.
 const PATIENCE: Duration = Duration::from_secs(600);

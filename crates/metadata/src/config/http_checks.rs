@@ -73,6 +73,11 @@ fn check_effects(reader: &mut Reader<'_>, key: &str, is_secure: bool) {
             false if row.name.starts_with("java.") => {
                 (method.contains("BASIC"), format!("{key}.authentication.method=BASIC"))
             }
+            false
+                if key == LISTENERS[0].0 && row.name == "authentication.skip.paths" && own(row.name) == "/metrics" =>
+            {
+                continue;
+            }
             false => (has_users, format!("{key}.authentication.method=BASIC")),
         };
         if !has_effect {

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use ottla_env::diagnostic::Diagnostics;
 use ottla_http::{
-    Api, Auditor, Bearer, Body, Caller, Groups, Handler, Incoming, Method, Query, Reply, Request, preflight, respond,
-    with_warnings,
+    Api, Auditor, Bearer, Body, Caller, Groups, Handler, Incoming, LocalAddress, Method, Query, Reply, Request,
+    preflight, respond, with_warnings,
 };
 use ottla_metrics::Exposition;
 
-use crate::fault::Fault;
+use crate::fault::{AUTHORIZATION, Fault};
 use crate::format::Format;
 use crate::proxies::Proxies;
 use crate::proxy::Proxy;
@@ -59,7 +59,13 @@ impl Api for Rest {
     }
 
     async fn answer(&self, path: &[&str], request: Request<Incoming>) -> Result<Reply, Fault> {
-        let proxy = &match (Caller::of(&request), request.extensions().get::<Bearer>()) {
+        let caller = Caller::of(&request);
+        if let (Caller::User(user), Some(users)) = (&caller, &self.0.config.users)
+            && let Some(reason) = users.refusal(user, &Groups::of(&request), LocalAddress::of(&request)).await
+        {
+            return Err(Fault::new(AUTHORIZATION, reason));
+        }
+        let proxy = &match (caller, request.extensions().get::<Bearer>()) {
             (Caller::User(user), Some(token)) => self.0.of_token(&user, token, Groups::of(&request))?,
             (caller, _) => self.0.of(&caller).await?,
         };

@@ -59,7 +59,7 @@ const LISTENERS: &[Listener] = &[
         property: Some(CONSOLE),
         commands: &[],
         opened_in: &["console/src/server.rs"],
-        admits: "anyone, or authenticated users if authentication is configured",
+        admits: "Kafka's users, or [anyone](../operate/http-servers.md#metrics) if you configured the listener so",
         acts_as: "none: it only reports the node's state",
     },
     Listener {
@@ -67,7 +67,7 @@ const LISTENERS: &[Listener] = &[
         property: Some(CONSOLE),
         commands: &[],
         opened_in: &["console/src/server.rs"],
-        admits: "anyone using one of the node's host names (`ottla.console.hosts`), or authenticated users if authentication is configured; `ottla.console.access` limits what they can do",
+        admits: "Kafka's users, under one of the node's host names (`ottla.console.hosts`); `ottla.console.access` limits what they can do",
         acts_as: "the browser's user, through one of the node's Kafka listeners",
     },
     Listener {
@@ -155,7 +155,7 @@ const LISTENERS: &[Listener] = &[
 const CONSOLE: &str = "ottla.http.listener";
 
 /// Who gets into a server of a node that is a client of the cluster.
-const GUARDED: &str = "authenticated users, clients with a certificate, or [anyone](../operate/http-servers.md#servers-without-users) if a Kafka listener does not require authentication";
+const GUARDED: &str = "authenticated users, clients with a certificate, or [anyone](../operate/http-servers.md#servers-without-users) if a Kafka listener at that address admits anyone";
 
 /// Files that bind a port only to see whether it is free, or to test a handshake.
 const PROBES: [&str; 4] = [

@@ -190,7 +190,9 @@ fn server_properties(args: &InitArgs, dir: &Path, password: &str) -> String {
     let http = args.http_port.map_or_else(String::new, |port| {
         format!(
             "# Metrics, health checks and the console, on localhost only: \
-             http://localhost:{port}\nottla.http.listener=127.0.0.1:{port}\n\n"
+             http://localhost:{port}\nottla.http.listener=127.0.0.1:{port}\n\
+             # The metrics require a login, unless this lists /metrics.\n\
+             ottla.http.listener.authentication.skip.paths=\n\n"
         )
     });
     let servers: String = SERVERS

@@ -73,12 +73,16 @@ impl ServiceFlags {
             settings.add_file(&name, &bytes)?;
         }
         settings.add_variables(prefix, properties_file::variables(&[prefix])?);
+        let has_listeners = settings.get("listeners").is_some();
         let mut set = |key: &str, value: &str| settings.insert(key, value, Origin::Flag);
         if let Some(servers) = &self.bootstrap_server {
             set("bootstrap.servers", servers);
         }
-        if let Some(port) = self.port {
-            set("listeners", &format!("http://:{port}"));
+        match self.port {
+            // `port` has no effect beside the `listeners` of an environment variable.
+            Some(port) if has_listeners => set("listeners", &format!("http://:{port}")),
+            Some(port) => set("port", &port.to_string()),
+            None => {}
         }
         self.set.iter().for_each(|(key, value)| set(key, value));
         Ok(settings)

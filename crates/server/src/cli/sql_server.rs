@@ -37,6 +37,6 @@ async fn begin(args: &SqlServerArgs) -> anyhow::Result<SqlServer> {
         config.set("ksql.queries.file", file)?;
     }
     config.listener.audit = forward::start(&config.client);
-    let listener = config.listener.clone();
-    start(config).await.with_context(|| format!("cannot start the server on {}:{}", listener.host, listener.port))
+    let port = config.listener.port;
+    start(config).await.with_context(|| format!("cannot start the server on port {port}"))
 }

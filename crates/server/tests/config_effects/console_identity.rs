@@ -32,8 +32,6 @@ fn a_user_with_a_password_has_only_her_own_permissions() {
             let admin = Admin::connect(&login(&node, "PLAIN", "admin", "admin-secret")).await.unwrap();
             create(&admin, &["orders", "secret"]).await;
             add(&admin, &[allow("alice", Operation::Read, ResourceType::Topic, "orders")]).await;
-            let doctor = ottla(["doctor".as_ref(), node.server.properties_file().as_os_str(), "-ojson".as_ref()]);
-            assert_eq!(doctor.stdout.contains("anonymous-console"), method == "NONE", "{}", doctor.stdout);
             let change = [("min.insync.replicas".to_owned(), ConfigChange::Set("2".to_owned()))];
             admin.alter_configs(&ConfigResource::Topic("secret".to_owned()), &change, false).await.unwrap();
             let report = async |login: &str| {

@@ -39,7 +39,7 @@ mod segments;
 mod share_retries;
 mod sql;
 pub(crate) mod stored_security;
-mod tls;
+pub(crate) mod tls;
 mod topics;
 mod transactions;
 

@@ -6,10 +6,7 @@ use super::addresses::{is_loopback, parts};
 use crate::security::{STALE_LOGIN, new_account};
 
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {
-    let of_nodes = facts
-        .nodes
-        .iter()
-        .flat_map(|node| [without_authorizer(node), readable_passwords(node), anonymous_console(node)]);
+    let of_nodes = facts.nodes.iter().flat_map(|node| [without_authorizer(node), readable_passwords(node)]);
     of_nodes.flatten().chain(failures(facts)).chain(logins(facts)).collect()
 }
 
@@ -42,28 +39,6 @@ fn failures(facts: &Facts) -> impl Iterator<Item = Finding> {
             .remedy(search, "keys_unavailable")
     });
     audit.chain(keys)
-}
-
-/// Brokers hide `super.users`, so this applies only to a properties file.
-fn anonymous_console(node: &Node) -> Option<Finding> {
-    let config = &node.config;
-    config.get("authorizer.class.name").and(config.get("ottla.http.listener"))?;
-    let is = |name: &str, value| {
-        config.get(&format!("ottla.http.listener.{name}")).unwrap_or("none").eq_ignore_ascii_case(value)
-    };
-    let is_open = is("authentication.method", "none")
-        && !is("ssl.client.auth", "required")
-        && !is("ssl.client.authentication", "required");
-    let is_super_user = config.get("super.users")?.split(';').any(|user| user.trim() == "User:ANONYMOUS");
-    (is_open && is_super_user && !config.is("ottla.console.access", "none")).then(|| {
-        Finding::warning(
-            "anonymous-console",
-            [node.source.name()],
-            "the console has no users, and User:ANONYMOUS is a super user",
-        )
-        .because("If a broker listener has no authentication, anyone who can open the console has all permissions.")
-        .set("ottla.http.listener.authentication.method=BASIC")
-    })
 }
 
 /// Names of the listeners that other machines reach, with their security protocols.

@@ -60,7 +60,7 @@ rows! {
         "A user must have one of these roles, or a token with one of these groups; `*` allows all users.";
     "authentication.skip.paths": List = none where Any, Medium, ReadOnly,
         yes("server::config_effects::http::https_and_users"),
-        "Paths that do not require authentication, such as `/metrics`.";
+        "Paths that do not require authentication, such as `/metrics`. That is the default if you set `ottla.http.listener` without authentication.";
     "java.security.auth.login.config": String = none where Any, High, ReadOnly,
         yes("server::config_effects::http::https_and_users"),
         "Path to the login configuration.";

@@ -1,6 +1,5 @@
-//! [`Sessions`]: the users who have logged in, by browser.
+//! [`Kept`]: the sessions of browsers, and the logins that they have begun.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -10,30 +9,28 @@ use ottla_env::random;
 use ottla_env::time::Instant;
 use parking_lot::Mutex;
 
-use super::roles::Person;
-
 /// Most values. A new value then replaces the oldest one.
 const MAX: usize = 10_000;
 
 /// A random text that cannot be guessed.
-pub(super) fn unguessable() -> String {
+pub(crate) fn unguessable() -> String {
     let mut bytes = [0; 32];
     random::fill(&mut bytes);
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// Values with an expiry time, by random texts.
-pub(super) struct Kept<T> {
+pub(crate) struct Kept<T> {
     all: Mutex<HashMap<String, (T, Instant)>>,
     lifetime: Duration,
 }
 
 impl<T: Clone> Kept<T> {
-    pub(super) fn new(lifetime: Duration) -> Self {
+    pub(crate) fn new(lifetime: Duration) -> Self {
         Self { all: Mutex::default(), lifetime }
     }
 
-    pub(super) fn add(&self, id: String, value: T) {
+    pub(crate) fn add(&self, id: String, value: T) {
         let mut all = self.all.lock();
         if all.len() >= MAX {
             all.retain(|_, (_, since)| since.elapsed() < self.lifetime);
@@ -46,19 +43,16 @@ impl<T: Clone> Kept<T> {
         all.insert(id, (value, Instant::now()));
     }
 
-    pub(super) fn get(&self, id: &str) -> Option<T> {
+    pub(crate) fn get(&self, id: &str) -> Option<T> {
         let all = self.all.lock();
         all.get(id).filter(|(_, since)| since.elapsed() < self.lifetime).map(|(value, _)| value.clone())
     }
 
-    pub(super) fn take(&self, id: &str) -> Option<T> {
+    pub(crate) fn take(&self, id: &str) -> Option<T> {
         let taken = self.all.lock().remove(id);
         taken.filter(|(_, since)| since.elapsed() < self.lifetime).map(|(value, _)| value)
     }
 }
-
-/// The users who have logged in, by the value of the browser's cookie.
-pub(super) type Sessions = Kept<Arc<Person>>;
 
 #[cfg(test)]
 mod tests {
