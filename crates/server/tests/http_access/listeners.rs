@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt as _};
 use ottla_actions::catalog;
 use ottla_client::admin::acl::{AclBinding, Operation, PermissionType, ResourceType};
 use ottla_client::{Admin, ClientConfig, Cluster};
@@ -194,6 +195,7 @@ async fn send(address: SocketAddr, route: &str, login: Option<&str>) -> Answer {
     let body = match address.port() {
         _ if route.starts_with("GET") => String::new(),
         8080 => "{}".to_owned(),
+        _ if route.ends_with("/records") => json!({ "value": { "type": "JSON", "data": 1 } }).to_string(),
         8088 => json!({ "ksql": "SHOW ALL TOPICS;", "sql": "SELECT 1;" }).to_string(),
         _ => json!({ "schema": "\"int\"", "records": [{ "value": 1 }] }).to_string(),
     };
@@ -232,8 +234,10 @@ async fn check(setup: Setup) -> Vec<String> {
             let is_list = |route: &str| ["GET /metrics", "GET /topics", "GET /api/topics"].contains(&route);
             // A user who may do everything only reads, and so does a wrong password, which each server delays.
             let is_tried = |route: &str| is_list(route) || !has_all(route) && login != Some("alice:wrong");
-            for (address, route) in routes.iter().filter(|(_, route)| is_tried(route)) {
-                let answer = send(*address, route, login).await;
+            let tried = stream::iter(routes.iter().filter(|(_, route)| is_tried(route)));
+            let answers =
+                tried.map(|(address, route)| async move { (address, route, send(*address, route, login).await) });
+            for (address, route, answer) in answers.buffered(8).collect::<Vec<_>>().await {
                 let context = format!("{setup:?}: {login:?} at {address}: {route}: {answer:?}");
                 let is_admitted = kafka.is_some() || setup.is_configured(route, login);
                 assert!(is_admitted || [401, 403, 404, 503].contains(&answer.status), "{context}");
