@@ -44,7 +44,7 @@ impl Files {
     /// Lists the files. Also returns the changes that a crash has interrupted.
     pub(crate) fn open(dir: &Path, max_bytes: u64) -> io::Result<(Self, Vec<Event>)> {
         if !fs::exists(dir) {
-            fs::create_dir_durably(dir)?;
+            fs::create_private_dir_durably(dir)?;
         }
         let running = unless_missing(fs::read(dir.join(RUNNING)))?;
         let mut files = Self {

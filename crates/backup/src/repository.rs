@@ -96,7 +96,7 @@ impl Repository {
     /// Opens the backup of a cluster for writing, and initializes an empty location.
     pub(crate) async fn claim(location: &Location, cluster_id: &str) -> Result<Self> {
         if let ObjectStoreConfig::Directory(directory) = &location.store {
-            fs::create_dir_durably(directory)?;
+            fs::create_private_dir_durably(directory)?;
         }
         let repository = Self::connect(location)?;
         let identity = PutPayload::from(envelope::encode(&Identity { cluster_id: cluster_id.to_owned() })?);

@@ -212,7 +212,7 @@ pub fn format(
     for dir in unformatted {
         let directory_id = directory_id(options, &dir, random);
         // Sync the directory's name before its content.
-        fs::create_dir_durably(&dir).map_err(|source| FormatError::Io { path: dir.clone(), source })?;
+        fs::create_private_dir_durably(&dir).map_err(|source| FormatError::Io { path: dir.clone(), source })?;
         let kind = if dir == options.metadata_log_dir {
             write_bootstrap(options, &dir, directory_id, &levels, now_ms)?;
             if options.quorum == QuorumKind::Static { "metadata directory" } else { "dynamic metadata voter directory" }

@@ -244,6 +244,7 @@ impl Recovery<'_> {
     /// it.
     fn format(&self) -> Result<(), RecoveryError> {
         let folder = self.dir().join(METADATA_FOLDER);
+        fs::create_private_dir_durably(self.dir())?;
         fs::create_dir_durably(&folder)?;
         fs::write_atomically(folder.join(EXISTING_QUORUM_FILE), "")?;
         let options = FormatOptions {

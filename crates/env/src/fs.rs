@@ -12,8 +12,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 pub use crate::platform::fs::{
-    File, create_dir_all, exists, file_id, file_len, make_private, modified_ms, mount_number, names_stamp, read,
-    read_dir, remove_dir_all, remove_file, rename, rename_new, set_modified_ms, space, sync_dir, sync_file_system,
+    File, create_dir_all, create_private_dir, exists, file_id, file_len, make_private, modified_ms, mount_number,
+    names_stamp, read, read_dir, remove_dir_all, remove_file, rename, rename_new, set_modified_ms, space, sync_dir,
+    sync_file_system,
 };
 pub use crate::platform::lock::{FileLock, lock, lock_holder};
 #[doc(hidden)]
@@ -101,10 +102,23 @@ pub fn write_private(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> io::R
 /// Errors of the steps.
 #[cfg_attr(debug_assertions, track_caller)]
 pub fn create_dir_durably(path: impl AsRef<Path>) -> io::Result<()> {
-    let path = path.as_ref();
+    durably(path.as_ref(), |path| create_dir_all(path))
+}
+
+/// As [`create_private_dir`], and makes the new names durable.
+///
+/// # Errors
+/// Errors of the steps.
+#[cfg_attr(debug_assertions, track_caller)]
+pub fn create_private_dir_durably(path: impl AsRef<Path>) -> io::Result<()> {
+    durably(path.as_ref(), |path| create_private_dir(path))
+}
+
+#[cfg_attr(debug_assertions, track_caller)]
+fn durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !exists(dir);
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
-    create_dir_all(path)?;
+    create(path)?;
     // Sync parents first: the name of a child is useless without them.
     for made in missing.into_iter().rev() {
         sync_dir(parent(made))?;

@@ -113,6 +113,7 @@ of_a_path! {
     fn remove_file(path) -> io::Result<()>;
     fn remove_dir_all(path) -> io::Result<()>;
     fn create_dir_all(path) -> io::Result<()>;
+    fn create_private_dir(path) -> io::Result<()>;
     fn read(path) -> io::Result<Vec<u8>>;
     fn read_dir(path) -> io::Result<Vec<DirEntry>>;
     #[track_caller]

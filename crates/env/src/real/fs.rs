@@ -331,7 +331,17 @@ pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 /// Errors of mkdir(2). An existing directory is not an error.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    patiently(|| ownership::create_dir_all(path)).map_err(|error| named("create", path, error))
+    patiently(|| ownership::create_dir_all(path, 0o777)).map_err(|error| named("create", path, error))
+}
+
+/// As [`create_dir_all`], for records or secrets: only the owner can enter the directory. Its parents get the usual
+/// mode, and an existing directory keeps its own.
+///
+/// # Errors
+/// As [`create_dir_all`].
+pub fn create_private_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    let path = path.as_ref();
+    patiently(|| ownership::create_dir_all(path, 0o700)).map_err(|error| named("create", path, error))
 }
 
 /// Lists a directory, sorted by name. Skips names that are removed meanwhile.

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::os::fd::AsFd;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -29,14 +29,23 @@ pub(super) fn of_new_file(file: &std::fs::File, path: &Path) {
     }
 }
 
-/// Creates a directory and its missing parents, and sets their owners.
-pub(super) fn create_dir_all(path: &Path) -> io::Result<()> {
+/// Creates a directory with this mode and its missing parents with the usual one, and sets their owners.
+pub(super) fn create_dir_all(path: &Path, mode: u32) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let missing: Vec<&Path> = match IS_ENABLED.load(Ordering::Relaxed) {
         true => path.ancestors().take_while(is_missing).collect(),
         false => Vec::new(),
     };
-    std::fs::create_dir_all(path)?;
+    // A later chmod would leave a moment without protection, and could clear an inherited set-group-ID bit.
+    match std::fs::DirBuilder::new().mode(mode).create(path) {
+        Ok(()) => {}
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+            std::fs::DirBuilder::new().mode(mode).recursive(true).create(path)?;
+        }
+        Err(_) if path.is_dir() => {}
+        Err(error) => return Err(error),
+    }
     for dir in missing.into_iter().rev() {
         if let Ok(opened) = std::fs::File::open(dir) {
             inherit(&opened, dir);

@@ -270,6 +270,14 @@ pub fn sync_file_system(path: impl AsRef<Path>) -> io::Result<()> {
     result
 }
 
+/// As [`create_dir_all`]: simulated directories have no owner.
+///
+/// # Errors
+/// As mkdir(2).
+pub fn create_private_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    create_dir_all(path)
+}
+
 /// No effect: simulated files have no owner.
 ///
 /// # Errors

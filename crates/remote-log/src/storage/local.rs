@@ -60,7 +60,7 @@ impl LocalTieredStorage {
     pub(super) fn open(properties: &Properties<'_>) -> Result<Self, String> {
         // Kafka makes a new temporary directory at each start otherwise, and forgets the segments in the old one.
         let root = FilePath::new(properties.required("dir")?).join(ROOT);
-        fs::create_dir_durably(&root).map_err(|error| error.to_string())?;
+        fs::create_private_dir_durably(&root).map_err(|error| error.to_string())?;
         let config = ObjectStoreConfig::Directory(root.clone());
         let store = open(&config).map_err(|error| error.to_string())?;
         let [deletes, deletes_on_close] = ["delete.enable", "delete.on.close"].map(|name| properties.is_on(name));

@@ -68,7 +68,7 @@ impl Trial {
         }
         let (broker, _) =
             BrokerConfig::from_settings(&settings).context("the configuration cannot be used with --try")?;
-        fs::create_dir_all(&dir)?;
+        fs::create_private_dir(&dir)?;
         let trial = Self { dir };
         let options = formatting::options(&broker, &formatting::random_id().to_string(), QuorumKind::Static);
         format::format(&options, time::wall_clock_ms(), &mut random::bytes16)?;

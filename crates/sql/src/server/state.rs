@@ -98,7 +98,7 @@ impl QueryState {
 }
 
 fn lock(directory: &Path, prefix: &str) -> io::Result<FileLock> {
-    fs::create_dir_durably(directory)?;
+    fs::create_private_dir_durably(directory)?;
     let busy =
         || io::Error::new(io::ErrorKind::ResourceBusy, format!("another server is using {}", directory.display()));
     fs::lock(directory.join(format!("{prefix}{LOCK}")))?.ok_or_else(busy)

@@ -69,7 +69,7 @@ impl DiskStores {
     /// As [`Self::open`].
     pub fn open_within(directory: impl AsRef<Path>, budget: &StateBudget) -> io::Result<Self> {
         let directory = directory.as_ref();
-        fs::create_dir_all(directory)?;
+        fs::create_private_dir(directory)?;
         let Some(lock) = fs::lock(directory.join(".lock"))? else {
             let text = format!("another process has the state directory {} open", directory.display());
             return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));

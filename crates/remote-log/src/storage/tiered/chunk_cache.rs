@@ -86,7 +86,7 @@ impl ChunkCache {
                 if fs::exists(&directory) {
                     fs::remove_dir_all(&directory).map_err(|error| error.to_string())?;
                 }
-                fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
+                fs::create_private_dir(&directory).map_err(|error| error.to_string())?;
                 Self::Disk { directory, files: Cache::new(limits, OnDisk::weight) }
             }
             _ => Self::Memory(Cache::new(limits, |chunk: &Bytes| Some(chunk.len() as u64))),

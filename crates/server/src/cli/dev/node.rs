@@ -48,7 +48,7 @@ pub(super) struct Launch<'a> {
 impl Node {
     /// Prepares the directory of a node without starting it.
     pub(super) fn create(id: usize, dir: &Path, properties: &str, launch: &Launch<'_>) -> anyhow::Result<Self> {
-        fs::create_dir_all(dir)?;
+        fs::create_private_dir(dir)?;
         let config = dir.join("server.properties");
         fs::replace_unsynced(&config, properties)?;
         let log = Log::create(dir)?;

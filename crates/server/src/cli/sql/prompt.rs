@@ -60,7 +60,7 @@ fn history_file() -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))?;
     let directory = state.join("ottla");
-    fs::create_dir_all(&directory).ok()?;
+    fs::create_private_dir(&directory).ok()?;
     Some(directory.join("sql-history"))
 }
 
