@@ -14,11 +14,11 @@ from control_plane import HOST, ApiError, api
 from engine import wait_for
 from layout_tests import DedicatedControllers, FiveControllers, SeveralVolumes
 from release import CA, PASSWORD, SECURED_CLIENT, Release, certificate, load, produce, request
-from rendering_tests import EarlierValues
+from rendering_tests import EarlierValues, NetworkPolicy
 from stand_in import ALL_OPTIONS, Installed, StandInRelease
 
 # unittest runs the classes of this module.
-__all__ = ["DedicatedControllers", "EarlierValues", "FiveControllers", "SeveralVolumes"]
+__all__ = ["DedicatedControllers", "EarlierValues", "FiveControllers", "NetworkPolicy", "SeveralVolumes"]
 
 
 class Manifests(unittest.TestCase):

@@ -53,7 +53,7 @@ class EarlierValues(unittest.TestCase):
     def assert_unchanged(self, *more_flags: str) -> None:
         for name, (flags, expected) in RENDERINGS.items():
             with self.subTest(name):
-                rendered, digest = render(self.chart, [*flags, *more_flags])
+                rendered, digest = render(self.chart, [*flags, *more_flags, "--set=networkPolicy.enabled=false"])
                 output = LOGS / f"rendered-{name}.yaml"
                 output.write_text(rendered)
                 self.assertEqual(digest, expected, f"compare {output} with the output of the earlier chart")
@@ -64,3 +64,25 @@ class EarlierValues(unittest.TestCase):
     def test_without_the_new_defaults(self) -> None:
         """`helm upgrade --reuse-values` keeps the defaults of the installed chart."""
         self.assert_unchanged("--set=controllers=null,storage.additionalVolumes=null")
+
+
+class NetworkPolicy(unittest.TestCase):
+    def rules(self, *flags: str) -> list[str]:
+        """The ingress rules, without comments."""
+        rendered, _ = render(CHART, [*flags, "--show-only=templates/network-policy.yaml"])
+        return re.sub("#.*", "", rendered).split("- ports: ")[1:]
+
+    def test_only_the_release_reaches_the_controllers(self) -> None:
+        for flags in [[], ["--set=controllers.enabled=true"], ["--set=networkPolicy=null"], [ALL_OPTIONS]]:
+            with self.subTest(flags):
+                internal, clients = self.rules(*flags)
+                self.assertIn("{port: 9093}", internal)
+                self.assertIn('"app.kubernetes.io/instance":"ottla"', internal)
+                ranges = re.findall(r"\{port: (\d+)(?:, endPort: (\d+))?}", clients)
+                ports = {port for first, last in ranges for port in range(int(first), int(last or first) + 1)}
+                self.assertEqual(set(range(1, 65536)) - ports, {9091, 9093})
+                self.assertNotIn("from:", clients)
+
+    def test_clients_can_be_restricted(self) -> None:
+        _, clients = self.rules('--set-json=networkPolicy.clients=[{"podSelector":{}}]')
+        self.assertIn('from: [{"podSelector":{}}]', clients)

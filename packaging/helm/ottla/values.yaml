@@ -107,6 +107,13 @@ security:
   usersSecret: ""
   superUsers: []
 
+networkPolicy:
+  # Closes the controller listener and the internal listener to Pods outside of the release.
+  enabled: true
+  # Who can reach the other ports of the nodes, as the `from` list of a NetworkPolicy. Default: everyone.
+  # Include Prometheus, and the Pods of Connect and SQL.
+  clients: []
+
 external:
   # Adds a listener for clients outside of Kubernetes, with a bootstrap Service and one Service for each broker.
   enabled: false

@@ -26,3 +26,27 @@
   {{- fail (printf "to add storage.additionalVolumes.%s, see \"Add a volume\" in docs/operate/kubernetes.md" $name) }}
 {{- end }}
 {{- end }}
+
+{{/*
+(root, the NetworkPolicies of the namespace). Policies add up, so a new one that admits all clients would undo another
+that restricts them. Fails if one of them may select the nodes.
+*/}}
+{{- define "ottla.validatePolicies" -}}
+{{- $root := first . }}
+{{- $isInstalled := false }}
+{{- $others := list }}
+{{- range $policy := last . }}
+  {{- if eq $policy.metadata.name (print (include "ottla.name" $root) "-nodes") }}{{ $isInstalled = true }}{{ end }}
+  {{- range $component, $pod := dict "node" $root.Values.pod "controller" ($root.Values.controllers).pod }}
+    {{- $labels := merge (include "ottla.selector" (list $root $component) | fromYaml) (default dict ($pod).labels) }}
+    {{- $selects := has "Ingress" $policy.spec.policyTypes }}
+    {{- range $key, $value := ($policy.spec.podSelector).matchLabels }}
+      {{- $selects = and $selects (eq (toString (get $labels $key)) $value) }}
+    {{- end }}
+    {{- if $selects }}{{ $others = append $others $policy.metadata.name }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- if and $others (not $isInstalled) }}
+  {{- fail (printf "the chart's NetworkPolicy would admit clients that %s may exclude: set networkPolicy.clients, or networkPolicy.enabled=false" (uniq $others | join ", ")) }}
+{{- end }}
+{{- end }}

@@ -59,7 +59,7 @@ spec:
 {{- /* A Job is immutable, so each revision needs a new name. Under `helm template`, the revision is always 1. */}}
 {{- $pod := include "ottla.jobPod" (list . "setup") }}
 {{- /* Unused features do not count, so that the values of 0.4 keep their name. */}}
-{{- $values := omit .Values "controllers" }}
+{{- $values := omit .Values "controllers" "networkPolicy" }}
 {{- if (.Values.controllers).enabled }}{{ $_ := set $values "controllers" .Values.controllers }}{{ end }}
 {{- if not .Values.storage.additionalVolumes }}
   {{- $_ := set $values "storage" (omit .Values.storage "additionalVolumes") }}
