@@ -1,7 +1,6 @@
 //! [`Loader`]: makes records of saved JSON lines, for the command line and the console.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::admin::ConfigResource;
@@ -40,20 +39,12 @@ pub struct Loader {
     keeps_timestamps: bool,
     /// The number of partitions of the target topic, if partitions are kept.
     partitions: Option<usize>,
-    has_used_registry: AtomicBool,
 }
 
 impl Loader {
     #[must_use]
     pub fn new(decoder: Decoder, keeps_timestamps: bool) -> Self {
-        Self { decoder, keeps_timestamps, partitions: None, has_used_registry: false.into() }
-    }
-
-    /// Whether a line has needed the schema registry, even if the request failed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_used_registry(&self) -> bool {
-        self.has_used_registry.load(Ordering::Relaxed)
+        Self { decoder, keeps_timestamps, partitions: None }
     }
 
     /// Keeps the saved partitions, which `topic` must have.
@@ -96,8 +87,7 @@ impl Loader {
         let Some(id) = file::schema_id(line, side)? else {
             return Ok(file::plain_bytes(file::member(line, side))?.map(Encoded::exact));
         };
-        let schemas = self.decoder.schemas().ok_or("no schema registry is configured")?;
-        self.has_used_registry.store(true, Ordering::Relaxed);
+        let schemas = self.decoder.schemas().ok_or("no schema registry is configured (--schema-registry)")?;
         // The ID belongs to the context of the topic from which the record was saved.
         let topic = line.get("topic").and_then(Tree::scalar).unwrap_or_default();
         let key = if topic.is_empty() { id.into() } else { crate::framing::SchemaKey::new(id, topic, side) };

@@ -148,6 +148,12 @@ fn read(path: &str) -> String {
     fs::read_to_string(Path::new(ROOT).join(path)).unwrap()
 }
 
+/// Runs the examples of a page that is not in the manual, beside an `ottla server` on its default ports.
+pub(crate) fn run_page(name: &str, text: &str) {
+    let calls = format!("start_shared_node\n{}", page_script(name, text).unwrap());
+    run_calls(&calls, Limits { wait_seconds: 30, total_seconds: 300 }, false);
+}
+
 /// Runs calls of the functions in `support/examples.sh` in new namespaces.
 fn run_calls(calls: &str, Limits { wait_seconds, total_seconds }: Limits, at_terminal: bool) {
     let script = read("crates/server/tests/support/examples.sh") + calls;

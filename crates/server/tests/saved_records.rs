@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::records::with_registry;
 use crate::support::http::{get, post};
-use crate::support::{NO_PROFILES, Node, binary, eventually, ottla};
+use crate::support::{Node, binary, eventually, ottla};
 
 const EVENTS: &str = "syntax = \"proto3\"; package shop; message Created { string id = 1; } \
                       message Deleted { string id = 1; message Reason { string id = 1; } }";
@@ -301,34 +301,6 @@ fn an_edited_line_is_written_as_edited_or_refused() {
         assert!(load(&without_message.to_string()).unwrap().1.contains("matches both shop.Created and shop.Deleted"));
         expected.push([&*events, b"\0\n\x017"].concat());
         assert_eq!(values(&node, "t"), expected);
-    });
-}
-
-#[test]
-fn a_command_warns_if_it_uses_a_default_service_with_other_brokers() {
-    with_registry(|node, _, registry| async move {
-        node.create("t", &[]).await;
-        let brokers = node.server.address().to_string();
-        let warnings = |words: &str, line: Value| {
-            let mut file = tempfile::tempfile().unwrap();
-            write!(file, "{line}\n{line}\n").unwrap();
-            file.rewind().unwrap();
-            let mut command = Command::new(binary());
-            command.envs(NO_PROFILES).args(words.split(' ')).args(["-b", &brokers]);
-            let stderr = command.stdin(file).output().unwrap().stderr;
-            let stderr = String::from_utf8(stderr).unwrap();
-            Vec::from_iter(stderr.lines().filter_map(|line| Some(line.split_once(" not set; using ")?.0.to_owned())))
-        };
-        let with_schema = json!({ "value": 1, "value_schema_id": 1 });
-        assert_eq!(warnings("produce t --json", json!({ "value": 1 })), [""; 0]);
-        assert_eq!(warnings("produce t --json", with_schema.clone()), ["warning: schema.registry.url is"]);
-        let given = format!("--schema-registry http://{registry}");
-        assert_eq!(warnings(&format!("produce t --json {given}"), with_schema), [""; 0]);
-        let uses = run(&node, &registry, "topic uses t -o json", "").unwrap().0;
-        let unknown = serde_json::from_str::<Value>(&uses).unwrap()["unknown"].to_string();
-        let is_missing =
-            ["schema.registry", "connect", "sql"].map(|name| unknown.contains(&format!("{name}.url is not")));
-        assert_eq!(is_missing, [false, true, true], "{unknown}");
     });
 }
 

@@ -1,11 +1,11 @@
 //! Connects the tools to a cluster.
 
+mod local;
 mod selection;
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::Once;
 
 use clap::Args;
 use ottla_admin::endpoints::{Endpoints, SCHEMA_REGISTRY, is_service_property, with_service_prefix};
@@ -117,16 +117,19 @@ impl ConnectArgs {
         output::confirm_at_terminal(&format!("Cluster: {}{profile}\n{question}", self.bootstrap_server()), yes)
     }
 
-    /// The servers that the command uses, for messages.
-    fn bootstrap_server(&self) -> String {
-        let file = self.file().ok().flatten();
+    /// The brokers in the flags, the file or the environment.
+    fn named_brokers(&self) -> Option<String> {
         let from_file = || {
-            let properties = client_file::read(file?).ok()?;
+            let properties = client_file::read(self.file().ok()??).ok()?;
             Some(properties.into_iter().rfind(|property| property.key == "bootstrap.servers")?.value)
         };
         let given = self.properties.iter().rfind(|(key, _)| key == "bootstrap.servers").map(|(_, value)| value);
-        let servers =
-            given.or(self.bootstrap_server.as_ref()).cloned().or_else(from_file).unwrap_or_else(Self::default_server);
+        given.or(self.bootstrap_server.as_ref()).cloned().or_else(from_file).or_else(servers_in_environment)
+    }
+
+    /// The servers that the command uses, for messages.
+    fn bootstrap_server(&self) -> String {
+        let (file, servers) = (self.file().ok().flatten(), self.named_brokers().unwrap_or_else(Self::default_server));
         // Suggested commands contain the address, and a shell would expand a reference.
         let providers = client_file::providers(file, &self.properties).unwrap_or_default();
         providers.resolve(&servers, &mut Secrets::default()).unwrap_or(servers)
@@ -196,9 +199,7 @@ impl ConnectArgs {
 
     /// As [`Self::admin`], with other defaults.
     pub(super) async fn admin_with(&self, defaults: &[(&str, &str)]) -> anyhow::Result<Session> {
-        let mut config = ClientConfig::default();
-        self.apply(defaults, |key, value| config.set(key, value))?;
-        self.session(&config).await
+        self.session(&self.client(defaults)?).await
     }
 
     pub(super) async fn session(&self, config: &ClientConfig) -> anyhow::Result<Session> {
@@ -209,28 +210,40 @@ impl ConnectArgs {
 
     /// The schemas of the registry at an address, or at `schema.registry.url`; `None` without an address.
     pub(super) fn schemas(&self, url: Option<&str>) -> anyhow::Result<Option<Schemas>> {
-        Ok(Schemas::new(&self.services(&[(SCHEMA_REGISTRY, url)])?)?)
+        Ok(Schemas::new(&self.services_beside_brokers(&[(SCHEMA_REGISTRY, url)])?)?)
     }
 
-    /// As [`Self::schemas`], but a command without a profile falls back to the registry on localhost.
+    /// As [`Self::schemas`], but the brokers on localhost fall back to the registry there.
     pub(super) fn schemas_or_local(&self, url: Option<&str>) -> anyhow::Result<Option<Schemas>> {
-        let mut services = self.services(&[(SCHEMA_REGISTRY, url)])?;
+        let mut services = self.services_beside_brokers(&[(SCHEMA_REGISTRY, url)])?;
         self.add_local_services(&mut services, None)?;
         Ok(Schemas::new(&services)?)
     }
 
-    /// As [`Self::schemas_or_local`], but a profile without a registry is an error.
+    /// As [`Self::schemas_or_local`], but a cluster without a registry is an error.
     pub(super) fn required_schemas(&self, url: Option<&str>) -> anyhow::Result<Option<Schemas>> {
-        let mut services = self.services(&[(SCHEMA_REGISTRY, url)])?;
+        let mut services = self.services_beside_brokers(&[(SCHEMA_REGISTRY, url)])?;
         self.add_local_services(&mut services, Some(SCHEMA_REGISTRY))?;
         Ok(Schemas::new(&services)?)
     }
 
     /// How to reach the cluster and its HTTP services. `defaults` are properties of the Kafka client.
     pub(super) fn endpoints(&self, defaults: &[(&str, &str)], urls: &UrlFlags<'_>) -> Result<Endpoints, ConfigError> {
-        let mut kafka = ClientConfig::default();
-        self.apply(defaults, |key, value| kafka.set(key, value))?;
-        Ok(Endpoints { kafka, services: self.services(urls)? })
+        Ok(Endpoints { kafka: self.client(defaults)?, services: self.services_beside_brokers(urls)? })
+    }
+
+    /// As [`Self::endpoints`], for a command that works on one service, and uses the brokers only if that service
+    /// reports their cluster ID.
+    pub(super) fn service_endpoints(&self, prefix: &str, urls: &UrlFlags<'_>) -> anyhow::Result<Endpoints> {
+        let mut endpoints = Endpoints { kafka: self.client(&[])?, services: self.services(urls)? };
+        self.add_local_services(&mut endpoints.services, Some(prefix))?;
+        Ok(endpoints)
+    }
+
+    fn client(&self, defaults: &[(&str, &str)]) -> Result<ClientConfig, ConfigError> {
+        let mut config = ClientConfig::default();
+        self.apply(defaults, |key, value| config.set(key, value))?;
+        Ok(config)
     }
 
     /// Whether the command line specifies the URL of the service with this prefix.
@@ -262,55 +275,6 @@ impl ConnectArgs {
         self.properties.iter().try_for_each(|(key, value)| add(key, value))?;
         found.extend(urls.iter().filter_map(|&(prefix, url)| Some((format!("{prefix}url"), url?.to_owned()))));
         Ok(found)
-    }
-
-    /// Gives each service without a URL its default port on localhost, unless the command has a profile. In that case,
-    /// the service with the prefix `required` must have a URL.
-    pub(super) fn add_local_services(
-        &self,
-        services: &mut BTreeMap<String, String>,
-        required: Option<&str>,
-    ) -> anyhow::Result<()> {
-        for service in &SERVICES {
-            let key = format!("{}url", service.prefix);
-            match self.profile()? {
-                _ if services.contains_key(&key) => {}
-                Some(profile) => anyhow::ensure!(
-                    required != Some(service.prefix),
-                    "profile {0} has no {key}: add it with `ottla profile set {0} {key}=URL`",
-                    profile.name
-                ),
-                None => {
-                    // A default address gets no credentials, because the user has not named it.
-                    services.retain(|name, _| !name.starts_with(service.prefix));
-                    let url = format!("http://localhost:{}", service.port);
-                    if required == Some(service.prefix) && !self.is_default_cluster()? {
-                        self.warn_of_default_url(&key, &url);
-                    }
-                    services.insert(key, url);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether the services on localhost belong to the brokers: the command has no profile, and the default broker.
-    pub(super) fn is_default_cluster(&self) -> anyhow::Result<bool> {
-        let is_default = |broker: &str| matches!(broker.trim(), "localhost:9092" | "127.0.0.1:9092");
-        Ok(self.profile()?.is_none() && self.bootstrap_server().split(',').any(is_default))
-    }
-
-    /// Warns if the schema registry defaults to localhost, although the brokers are elsewhere.
-    pub(super) fn warn_of_default_registry(&self, url: Option<&str>) -> anyhow::Result<()> {
-        self.add_local_services(&mut self.services(&[(SCHEMA_REGISTRY, url)])?, Some(SCHEMA_REGISTRY))
-    }
-
-    /// Warns once that a service on localhost may not belong to the brokers.
-    fn warn_of_default_url(&self, key: &str, url: &str) {
-        static WARNING: Once = Once::new();
-        let brokers = self.bootstrap_server();
-        let warning = format!("warning: {key} is not set; using {url}, which may not belong to {brokers}");
-        WARNING.call_once(|| output::note(&warning));
     }
 
     /// Completes a shell line of `ottla` commands for the same cluster. Kafka's tools have no default address.

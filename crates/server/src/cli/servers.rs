@@ -16,12 +16,28 @@ pub(super) struct Service {
     pub(super) port: u16,
     /// The command that manages it.
     noun: &'static str,
+    /// Its name in messages.
+    pub(super) name: &'static str,
+    /// How a command line specifies its URL.
+    pub(super) usage: &'static str,
+}
+
+impl Service {
+    pub(super) fn url_key(&self) -> String {
+        format!("{}url", self.prefix)
+    }
 }
 
 pub(super) const SERVICES: [Service; 3] = [
-    Service { prefix: SCHEMA_REGISTRY, port: 8081, noun: "schema" },
-    Service { prefix: CONNECT, port: 8083, noun: "connector" },
-    Service { prefix: SQL, port: 8088, noun: "query" },
+    Service {
+        prefix: SCHEMA_REGISTRY,
+        port: 8081,
+        noun: "schema",
+        name: "schema registry",
+        usage: "--schema-registry URL",
+    },
+    Service { prefix: CONNECT, port: 8083, noun: "connector", name: "Connect worker", usage: "--connect URL" },
+    Service { prefix: SQL, port: 8088, noun: "query", name: "SQL server", usage: "--sql-server URL (`ottla sql URL`)" },
 ];
 
 /// The prefix of the service that the commands of a noun require.
@@ -59,8 +75,11 @@ impl ServerArgs {
     }
 
     fn with_defaults(&self, connect: &ConnectArgs, required: Option<&str>) -> anyhow::Result<Endpoints> {
+        if let Some(prefix) = required {
+            return connect.service_endpoints(prefix, &self.urls());
+        }
         let mut endpoints = self.endpoints(connect)?;
-        connect.add_local_services(&mut endpoints.services, required)?;
+        connect.add_local_services(&mut endpoints.services, None)?;
         Ok(endpoints)
     }
 
@@ -77,16 +96,9 @@ impl ServerArgs {
 
     /// Names each service of the cluster that a command cannot have asked, because its URL is unknown.
     pub(super) fn unchecked(&self, connect: &ConnectArgs) -> anyhow::Result<Vec<String>> {
-        if connect.is_default_cluster()? {
-            return Ok(Vec::new());
-        }
-        let given = self.endpoints(connect)?.services;
-        let effect = match connect.profile()? {
-            Some(_) => "that service was not checked",
-            None => "localhost was checked, which may belong to another cluster",
-        };
-        let keys = SERVICES.iter().map(|service| format!("{}url", service.prefix));
-        Ok(keys.filter(|key| !given.contains_key(key)).map(|key| format!("{key} is not set, so {effect}")).collect())
+        let known = self.with_defaults(connect, None)?.services;
+        let unknown = SERVICES.iter().map(Service::url_key).filter(|key| !known.contains_key(key));
+        Ok(unknown.map(|key| format!("{key} is not set, so that service was not checked")).collect())
     }
 
     /// As [`ConnectArgs::confirm_at_terminal`], but names the service with this prefix, which may belong to another

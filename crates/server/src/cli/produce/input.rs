@@ -68,8 +68,6 @@ pub(super) struct Input<'a> {
     diagnostics: Diagnostics,
     /// Whether the first line that is not blank has been read. It can be read twice.
     has_started: bool,
-    /// Whether a line has needed the schema registry.
-    has_used_registry: bool,
     pub(super) headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
@@ -105,7 +103,6 @@ impl<'a> Input<'a> {
             order: Order::default(),
             diagnostics: output::diagnostics(),
             has_started: false,
-            has_used_registry: false,
             headers: args
                 .headers
                 .iter()
@@ -176,12 +173,7 @@ impl<'a> Input<'a> {
     }
 
     async fn record_of_file<'l>(&mut self, number: u64, line: &[u8]) -> anyhow::Result<Line<'l>> {
-        let loaded = self.loader.read(line).await;
-        if !self.has_used_registry && self.loader.has_used_registry() {
-            self.has_used_registry = true;
-            self.args.connect.warn_of_default_registry(self.args.schemas.schema_registry.as_deref())?;
-        }
-        let loaded = loaded.map_err(anyhow::Error::msg)?;
+        let loaded = self.loader.read(line).await.map_err(anyhow::Error::msg)?;
         self.order.add(loaded.origin);
         self.warn(number, loaded.ambiguity);
         Ok(Line {
