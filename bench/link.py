@@ -134,7 +134,9 @@ class Bench:
         return self.server(self.source, self.node(self.source, Program.kafka(java())).format())
 
     def target(self, port: int) -> AbstractContextManager[int]:
-        return self.server(port, self.node(port, Program.ottla(self.ottla)))
+        # Unlike Node.format, the node chooses a cluster ID other than that of the source.
+        program = Program.ottla(self.ottla, "--set", "ottla.auto.format.enable=true")
+        return self.server(port, self.node(port, program))
 
     def worker(self) -> AbstractContextManager[int]:
         converter = "org.apache.kafka.connect.converters.ByteArrayConverter"

@@ -100,7 +100,8 @@ def broker(site: Site) -> Iterator[Broker]:
         "group.initial.rebalance.delay.ms": 0,
         "connections.max.idle.ms": 3_600_000,
     }
-    node = Node(site.directory / "broker", Program.ottla(site.ottla), properties, cwd=site.directory)
+    program = Program.ottla(site.ottla, "--set", "ottla.auto.format.enable=true")
+    node = Node(site.directory / "broker", program, properties, cwd=site.directory)
     with node.serving(site.port):
         run(site.ottla, "topic", "list", "-b", site.bootstrap)
         with socket.create_connection(("127.0.0.1", site.port)) as connection:

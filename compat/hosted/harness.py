@@ -115,7 +115,8 @@ def broker(port: int, protocol: str, properties: Properties) -> contextlib.Abstr
         "transaction.state.log.replication.factor": "1",
         "transaction.state.log.min.isr": "1",
     }
-    return running(f"server --config {write(f'node-{port}', node | properties)}", port)
+    automatic = "--set ottla.auto.format.enable=true"
+    return running(f"server --config {write(f'node-{port}', node | properties)} {automatic}", port)
 
 
 @contextlib.contextmanager

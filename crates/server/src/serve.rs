@@ -22,6 +22,7 @@ mod second_cluster;
 mod secrets;
 mod stop_requests;
 mod trial;
+mod unformatted;
 mod workers;
 
 use std::io::{self, Write as _};
@@ -77,7 +78,7 @@ pub(crate) struct ServerArgs {
     #[arg(long, hide = true, value_name = "LINE")]
     pub(crate) print_when_ready: Option<String>,
     /// Set a property, overriding the file and environment variables; repeatable. Alias: `--override`.
-    /// `ottla.auto.format.enable=false` prevents a node from formatting empty log directories
+    /// `ottla.auto.format.enable=true` lets a node with a properties file format empty log directories
     #[arg(long = "set", alias = "override", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
 }

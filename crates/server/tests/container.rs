@@ -43,7 +43,13 @@ fn contained(dir: &Path, server: Server, variables: &[(&str, &str)]) -> Server {
         let value = value.replace("{port}", &port).replace("{controller_port}", &controller_port);
         value.replace("{dir}", &dir.display().to_string())
     };
-    let own = [("OTTLA_DEFAULTS", defaults), ("KAFKA_LOG_DIRS", server.data().display().to_string())];
+    let (_, default_id) = include_str!("../../../Dockerfile").split_once(" CLUSTER_ID=").unwrap();
+    let own = [
+        ("OTTLA_DEFAULTS", defaults),
+        ("CLUSTER_ID", default_id.lines().next().unwrap().to_owned()),
+        ("OTTLA_AUTO_FORMAT_ENABLE", String::new()),
+        ("KAFKA_LOG_DIRS", server.data().display().to_string()),
+    ];
     let given = variables.iter().map(|(name, value)| (*name, filled(value)));
     let all: Vec<(&str, String)> = own.into_iter().chain(given).collect();
     let all: Vec<(&str, &str)> = all.iter().map(|(name, value)| (*name, value.as_str())).collect();

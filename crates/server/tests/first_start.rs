@@ -32,29 +32,6 @@ fn text(path: &Path) -> String {
 }
 
 #[test]
-fn a_new_cluster_is_announced() {
-    with_node(&[], |mut node| async move {
-        let cluster = node.admin().await.describe_cluster().await.unwrap().cluster_id;
-        let log = node.server.log();
-        let warning = log.lines().find(|line| line.contains("is creating the new cluster")).unwrap();
-        assert!(warning.contains("WARN") && warning.contains(&cluster), "{warning}");
-        node.server.restart().await;
-        assert_eq!(node.server.log().matches("is creating the new cluster").count(), 1, "the second start finds it");
-    });
-}
-
-#[test]
-fn automatic_formatting_can_be_turned_off() {
-    let data = tempfile::tempdir().unwrap();
-    let said = refused(&[("log.dirs", &text(data.path())), ("ottla.auto.format.enable", "false")]);
-    assert!(said.contains("is not formatted") && said.contains("ottla storage format"), "{said}");
-    assert!(!said.contains("unknown property"), "{said}");
-    assert_eq!(fs::read_dir(data.path()).unwrap().len(), 0, "nothing is written");
-    let said = refused(&[("ottla.auto.format.enable", "no")]);
-    assert!(said.contains("expected true or false"), "{said}");
-}
-
-#[test]
 fn a_directory_of_a_zookeeper_broker_is_left_alone() {
     let data = tempfile::tempdir().unwrap();
     let meta = "version=0\nbroker.id=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\n";

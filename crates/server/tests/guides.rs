@@ -40,6 +40,7 @@ group.initial.rebalance.delay.ms=0";
 async fn single_node() -> (Machines, ClientConfig) {
     let mut machines = Machines::new("node").await;
     machines.configure('a', &format!("{SINGLE_NODE}\n{SETTINGS}"));
+    machines.run(&format!("ottla storage format -t {CLUSTER_ID} -c ./node/server.properties")).await;
     machines.start('a').await;
     machines.run("ottla topic create old -p 3 -b a.example.com:9092").await;
     let client = client(&machines);

@@ -362,6 +362,10 @@ impl Server {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("OTTLA_")) {
             command.env_remove(name);
         }
+        if matches!(self.program, Program::Ottla(_)) {
+            // Tests start on empty directories, and empty them to simulate the loss of a disk.
+            command.env("OTTLA_AUTO_FORMAT_ENABLE", "true");
+        }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         let file = log_file(&self.directory.path().join("log.txt"))?;
         command.stdout(file.try_clone()?).stderr(file);

@@ -46,7 +46,10 @@ pub(super) fn run(system: &Path) -> Result<()> {
     // The packaged file serves this machine alone, by the name localhost.
     let settings =
         ["listeners=PLAINTEXT://:9092,CONTROLLER://localhost:9093", "advertised.listeners=PLAINTEXT://kafka.test:9092"];
-    let node = ottla().args(["server", "--config", "/etc/ottla/server.properties"]);
+    let unit = fs::read_to_string(system.join("usr/lib/systemd/system/ottla.service"))?;
+    let variables = unit.lines().filter_map(|line| line.strip_prefix("Environment=")?.split_once('='));
+    let node = variables.fold(ottla(), |command, (name, value)| command.env(name, value));
+    let node = node.args(["server", "--config", "/etc/ottla/server.properties"]);
     let log = target().join("package/node.log");
     let mut node = node.args(settings.iter().flat_map(|setting| ["--set", setting])).spawn_to(&log)?;
     let passed = pass_a_record(system, &ottla);

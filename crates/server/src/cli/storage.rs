@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use ottla_controller::format::{self, DirectoryState, FormatOptions};
-use ottla_env::{random, time};
+use ottla_env::{fs, random, time};
 use ottla_metadata::config::BrokerConfig;
 use ottla_tools::features;
 
@@ -103,6 +103,8 @@ async fn format_directories(args: &FormatArgs) -> anyhow::Result<()> {
     )?;
     let options = args.flags.add_to(formatting::options(&config, &args.cluster_id, quorum))?;
     check_neighbours(&config, &options, args.flags.force).await?;
+    // The node could not enter a private directory that belongs to root.
+    fs::inherit_owners(formatting::directories(&config).iter().map(PathBuf::as_path));
     for sentence in format::format(&options, time::wall_clock_ms(), &mut random::bytes16)? {
         println!("{sentence}");
     }

@@ -8,13 +8,16 @@ use ottla_env::diagnostic::Diagnostic;
 use ottla_env::fs;
 use ottla_metadata::config::{BrokerConfig, Settings};
 
-use super::{ServerArgs, secrets};
+use super::{ServerArgs, founding, secrets};
 use crate::{config_providers, properties_file};
 
 /// Whether a start formats empty log directories. Kafka has no such property, so its table does not list it.
 pub(crate) const AUTO_FORMAT: &str = "ottla.auto.format.enable";
 /// The environment variable of the same meaning.
 const AUTO_FORMAT_VARIABLE: &str = "OTTLA_AUTO_FORMAT_ENABLE";
+/// Names a file that allows one first start. The node deletes it as soon as its directories are formatted. The Debian
+/// package and `ottla dev` use it, because they cannot format before the configuration is final.
+pub(crate) const FIRST_START_VARIABLE: &str = "OTTLA_FIRST_START_FILE";
 
 /// The prefix of `--set` flags for the embedded Connect worker.
 pub(super) const CONNECT_PREFIX: &str = "ottla.connect.";
@@ -26,9 +29,21 @@ pub(super) struct Configuration {
     /// The properties file, if there is one.
     pub(super) file: Option<PathBuf>,
     /// Value of [`AUTO_FORMAT`].
-    pub(super) auto_format: bool,
+    pub(super) auto_format: Option<bool>,
+    /// Value of [`FIRST_START_VARIABLE`].
+    pub(super) first_start_file: Option<PathBuf>,
     /// The properties of the embedded Connect worker, without [`CONNECT_PREFIX`].
     pub(super) connect: Vec<(String, String)>,
+}
+
+impl Configuration {
+    /// Whether a start may format empty log directories. They can also mean that a disk is missing.
+    pub(super) fn may_format(&self) -> bool {
+        self.auto_format.unwrap_or_else(|| match &self.first_start_file {
+            Some(path) => fs::exists(path),
+            None => self.file.is_none() || founding::given_id().is_some(),
+        })
+    }
 }
 
 /// Loads the configuration and logs its warnings.
@@ -47,7 +62,9 @@ pub(super) fn read(args: &ServerArgs) -> anyhow::Result<(Configuration, Vec<Diag
         None => Settings::first_run(),
         Some(path) => properties_file::read(path)?,
     };
-    let variables = secrets::resolve(properties_file::variables(&["KAFKA_", "OTTLA_"])?, |path| fs::read(path))?;
+    let mut variables = properties_file::variables(&["KAFKA_", "OTTLA_"])?;
+    let first_start_file = variables.remove(FIRST_START_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let variables = secrets::resolve(variables, |path| fs::read(path))?;
     let port = args.port.filter(|_| file.is_none());
     let (mut flags, mut connect) = (Vec::from_iter(port.map(listeners_on)), Vec::new());
     for flag in &args.set {
@@ -57,7 +74,7 @@ pub(super) fn read(args: &ServerArgs) -> anyhow::Result<(Configuration, Vec<Diag
         }
     }
     let (broker, warnings, auto_format) = merge(settings, variables, &flags)?;
-    Ok((Configuration { broker, file: file.cloned(), auto_format, connect }, warnings))
+    Ok((Configuration { broker, file: file.cloned(), auto_format, first_start_file, connect }, warnings))
 }
 
 /// Puts environment variables and flags on top of the lines of files, and checks the whole. Returns the configuration,
@@ -66,8 +83,8 @@ fn merge(
     mut settings: Settings,
     mut variables: BTreeMap<String, String>,
     flags: &[String],
-) -> anyhow::Result<(BrokerConfig, Vec<Diagnostic>, bool)> {
-    let variable = variables.remove(AUTO_FORMAT_VARIABLE);
+) -> anyhow::Result<(BrokerConfig, Vec<Diagnostic>, Option<bool>)> {
+    let variable = variables.remove(AUTO_FORMAT_VARIABLE).filter(|value| !value.is_empty());
     settings.add_environment(variables);
     let mut auto_format = variable.or_else(|| settings.get(AUTO_FORMAT).map(|setting| setting.value.clone()));
     for flag in flags {
@@ -107,10 +124,11 @@ fn refuse_zookeeper(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn boolean(value: Option<&str>) -> anyhow::Result<bool> {
+fn boolean(value: Option<&str>) -> anyhow::Result<Option<bool>> {
     match value.map(|value| value.trim().to_ascii_lowercase()).as_deref() {
-        None | Some("true") => Ok(true),
-        Some("false") => Ok(false),
+        None => Ok(None),
+        Some("true") => Ok(Some(true)),
+        Some("false") => Ok(Some(false)),
         Some(other) => bail!("`{AUTO_FORMAT}`: invalid value `{other}`: expected true or false"),
     }
 }

@@ -1,8 +1,8 @@
-//! Checks the log directories before anything is opened in them, and formats the empty ones.
+//! Checks the log directories before anything is opened in them, and formats those of a first start.
 //!
 //! ```text
 //!   formatted    must belong to this node and to one cluster; an id that meta.properties lacks is added
-//!   empty        formatted, unless its disk is not mounted or `ottla.auto.format.enable` is false
+//!   empty        refused, unless the node may format it: see `Configuration::may_format`
 //!   other files  refused
 //!   unreadable   offline, as long as another one can be used
 //! ```
@@ -12,16 +12,16 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use ottla_controller::format::{self, DirectoryState, FormatOptions, QuorumKind};
 use ottla_env::{fs, random, time};
 use ottla_metadata::config::BrokerConfig;
 use ottla_storage::meta_properties::MetaProperties;
 use rustix::fs::Access;
 
-use super::configuration::{AUTO_FORMAT, Configuration};
+use super::configuration::Configuration;
 use super::founding::Founding;
-use super::mounts;
+use super::unformatted;
 use crate::formatting;
 
 const METADATA_LOG: &str = "__cluster_metadata-0";
@@ -57,25 +57,29 @@ pub(super) fn prepare(configuration: &Configuration, founding: impl FnOnce() -> 
         );
     }
     let known = formatted.first().map(|(_, properties)| properties.cluster_id.clone());
-    let (options, first_start) = match known {
+    let is_first_start = known.is_none();
+    let options = match known {
         // The metadata directory is formatted, so the kind of quorum does not matter any more.
-        Some(cluster_id) => (formatting::options(config, &cluster_id, QuorumKind::Static), None),
+        Some(cluster_id) => formatting::options(config, &cluster_id, QuorumKind::Static),
         None => {
             let founding = founding();
-            let options = founding.options(config, &founding.cluster_id(config, &empty)?)?;
+            let options = founding.options(config, &founding.cluster_id(configuration, &empty)?)?;
             if let Some(warning) = founding.loss(config, &empty) {
                 tracing::warn!("{warning}");
             }
-            (options, Some(founding.verb()))
+            options
         }
     };
     let cluster_id = options.cluster_id.clone();
     if !empty.is_empty() {
         format_empty(options, &unusable)?;
-        log_formatting(configuration, &empty, &cluster_id, first_start);
     }
     formatted.into_iter().try_for_each(|(dir, properties)| complete(&dir, properties))?;
-    Ok(Identity { cluster_id, is_first_start: first_start.is_some() })
+    if let Some(path) = configuration.first_start_file.as_deref().filter(|path| fs::exists(path)) {
+        let removed = fs::remove_file(path).and_then(|()| fs::sync_dir(path.with_file_name(".")));
+        removed.context("cannot record the first start")?;
+    }
+    Ok(Identity { cluster_id, is_first_start })
 }
 
 /// Runs the checks of [`prepare`] without changing anything. Returns the directories that the node could not write,
@@ -126,8 +130,8 @@ fn checked(configuration: &Configuration) -> anyhow::Result<Inspected> {
             metadata.display()
         );
     }
-    if !empty.is_empty() {
-        check_formatting(configuration, &empty)?;
+    if let Some((_, known)) = formatted.first().filter(|_| !empty.is_empty() && !configuration.may_format()) {
+        bail!(unformatted::some(configuration, &empty, &known.cluster_id));
     }
     Ok(Inspected { formatted, empty, unusable })
 }
@@ -199,30 +203,6 @@ fn complete(dir: &Path, properties: MetaProperties) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses to format a directory whose disk is missing, or any if the operator formats by hand.
-fn check_formatting(configuration: &Configuration, empty: &[PathBuf]) -> anyhow::Result<()> {
-    for dir in empty {
-        if let Some(point) = mounts::missing_above(dir) {
-            bail!(
-                "log directory {} is empty, and {}, which {} lists as a mount point, is not mounted: mount the \
-                 disk, or specify another directory in log.dirs",
-                dir.display(),
-                point.path.display(),
-                point.named_in.display()
-            );
-        }
-    }
-    if let Some(dir) = empty.first().filter(|_| !configuration.auto_format) {
-        let file = configuration.file.as_deref().unwrap_or(Path::new("FILE")).display();
-        bail!(
-            "log directory {} is not formatted, and {AUTO_FORMAT} is false. If it held data, its disk may not be mounted. \
-             For a new node run `ottla storage format --config {file} --cluster-id ID`",
-            dir.display()
-        );
-    }
-    Ok(())
-}
-
 fn format_empty(mut options: FormatOptions, unusable: &[(PathBuf, String)]) -> anyhow::Result<()> {
     options.ignore_formatted = true;
     options.log_dirs.retain(|dir| unusable.iter().all(|(other, _)| other != dir));
@@ -230,20 +210,4 @@ fn format_empty(mut options: FormatOptions, unusable: &[(PathBuf, String)]) -> a
         tracing::info!("{sentence}");
     }
     Ok(())
-}
-
-/// With a properties file an empty directory may be an accident, so the log warns. Without one it is a first try.
-fn log_formatting(configuration: &Configuration, empty: &[PathBuf], cluster_id: &str, first_start: Option<&str>) {
-    if configuration.file.is_none() {
-        return;
-    }
-    let dirs: Vec<String> = empty.iter().map(|dir| dir.display().to_string()).collect();
-    let dirs = dirs.join(", ");
-    match first_start {
-        Some(verb) => tracing::warn!(
-            "no log directory was formatted, so this node {verb} {cluster_id} in {dirs}; if it had data, stop it \
-             and check for an unmounted disk ({AUTO_FORMAT}=false makes startup fail in this case)"
-        ),
-        None => tracing::warn!("log directory {dirs} was empty and has been formatted for cluster {cluster_id}"),
-    }
 }

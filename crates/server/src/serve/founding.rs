@@ -1,5 +1,5 @@
-//! Decides whether a first start may format the directories of a node. A node that founds a cluster may; one that joins
-//! a cluster needs its id.
+//! Decides for which cluster a first start formats the directories of a node. A node that founds a cluster can choose
+//! the id; one that joins a cluster must be given it.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,15 +13,26 @@ use ottla_metadata::config::broker_config::QuorumKind as Configured;
 use ottla_metadata::config::listeners::Address;
 use ottla_security::Secret;
 
+use super::configuration::Configuration;
+use super::unformatted;
 use crate::cli::format_flags::FormatFlags;
 use crate::formatting;
 use crate::neighbours::{self, Neighbour};
 
 /// Names the cluster id at the first start, as in Kafka's container image.
-const CLUSTER_ID_VARIABLE: &str = "CLUSTER_ID";
+pub(super) const CLUSTER_ID_VARIABLE: &str = "CLUSTER_ID";
 
 /// Flags of `ottla storage format` for the first start, as in Kafka's container image.
 const FLAGS_VARIABLE: &str = "STORAGE_FORMAT_ARGS";
+
+fn given(variable: &str) -> Option<String> {
+    std::env::var(variable).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// The value of `CLUSTER_ID`.
+pub(super) fn given_id() -> Option<String> {
+    given(CLUSTER_ID_VARIABLE)
+}
 
 /// The cluster that a first start formats for.
 #[derive(Debug, Clone)]
@@ -41,20 +52,10 @@ pub(crate) struct Founding {
 impl Founding {
     /// Reads the environment, and resolves the host names of the quorum.
     pub(super) async fn of(config: &BrokerConfig) -> Self {
-        let given = |variable: &str| {
-            let value = std::env::var(variable).ok().map(|value| value.trim().to_owned());
-            value.filter(|value| !value.is_empty())
-        };
         let is_founder = Self::is_founder(config).await;
         let endpoint = formatting::controller_endpoint(config).await;
         let neighbours = if is_founder { Vec::new() } else { neighbours::ask_after_election(config).await };
-        Self {
-            given_id: given(CLUSTER_ID_VARIABLE),
-            flags: given(FLAGS_VARIABLE).map(Secret::from),
-            is_founder,
-            endpoint,
-            neighbours,
-        }
+        Self { given_id: given_id(), flags: given(FLAGS_VARIABLE).map(Secret::from), is_founder, endpoint, neighbours }
     }
 
     /// Whether a node is the only voter of its quorum.
@@ -69,36 +70,22 @@ impl Founding {
             }
     }
 
-    /// Returns the id for directories that are all empty.
-    pub(super) fn cluster_id(&self, config: &BrokerConfig, empty: &[PathBuf]) -> anyhow::Result<String> {
-        match &self.given_id {
-            Some(id) => match neighbours::other_cluster(&self.neighbours, id) {
-                Some(other) => bail!(
-                    "{CLUSTER_ID_VARIABLE} is {id}, but the controller at {} belongs to cluster {}: all nodes of a \
-                     cluster must have the same cluster ID",
-                    other.address,
-                    other.cluster_id
-                ),
-                None => Ok(id.clone()),
-            },
-            None if self.is_founder => Ok(formatting::random_id().to_string()),
-            None => {
-                let id = self.neighbours.first().map_or("ID", |neighbour| &neighbour.cluster_id);
-                if let Some(warning) = self.loss(config, empty) {
-                    bail!(
-                        "{warning}. If the disk is lost, run `ottla storage format --cluster-id {id}` on its \
-                         replacement, but only while all other controllers are running. If most voters have lost their \
-                         disks, use `ottla storage recover`"
-                    );
-                }
-                let warning = neighbours::warning(config, empty, &self.neighbours);
-                let warning = warning.map(|warning| format!("{warning}. ")).unwrap_or_default();
-                bail!(
-                    "{warning}To format {} for a new node, run `ottla storage format --cluster-id {id}` with the \
-                     same ID on each node of the cluster, or set the environment variable {CLUSTER_ID_VARIABLE}",
-                    if empty.len() == 1 { "the directory" } else { "the directories" }
-                )
-            }
+    /// Returns the id for directories that are all empty, or refuses to format them.
+    pub(super) fn cluster_id(&self, configuration: &Configuration, empty: &[PathBuf]) -> anyhow::Result<String> {
+        if let Some(id) = &self.given_id
+            && let Some(other) = neighbours::other_cluster(&self.neighbours, id)
+        {
+            bail!(
+                "{CLUSTER_ID_VARIABLE} is {id}, but the controller at {} belongs to cluster {}: all nodes of a \
+                 cluster must have the same cluster ID",
+                other.address,
+                other.cluster_id
+            );
+        }
+        match self.given_id.clone().or_else(|| self.is_founder.then(|| formatting::random_id().to_string())) {
+            Some(id) if configuration.may_format() => Ok(id),
+            Some(id) if self.is_founder => bail!(unformatted::founder(configuration, empty, &id)),
+            id => bail!(unformatted::member(configuration, empty, id.as_deref(), &self.neighbours)),
         }
     }
 
@@ -106,11 +93,6 @@ impl Founding {
     pub(super) fn loss(&self, config: &BrokerConfig, empty: &[PathBuf]) -> Option<String> {
         let is_known = self.neighbours.iter().any(|neighbour| neighbour.knows_node);
         is_known.then(|| neighbours::warning(config, empty, &self.neighbours)).flatten()
-    }
-
-    /// Describes the first start, for the log.
-    pub(super) fn verb(&self) -> &'static str {
-        if self.is_founder { "is creating the new cluster" } else { "is joining the cluster" }
     }
 
     /// Returns the options for directories that are all empty.

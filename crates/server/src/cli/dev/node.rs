@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::POLL_INTERVAL;
 use super::log::Log;
+use crate::serve::configuration::FIRST_START_VARIABLE;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -50,6 +51,11 @@ impl Node {
     pub(super) fn create(id: usize, dir: &Path, properties: &str, launch: &Launch<'_>) -> anyhow::Result<Self> {
         fs::create_private_dir(dir)?;
         let config = dir.join("server.properties");
+        // A node whose data disappears later must not start as a new cluster.
+        let first_start = dir.join("first-start");
+        if !fs::exists(&config) {
+            fs::replace_unsynced(&first_start, "")?;
+        }
         fs::replace_unsynced(&config, properties)?;
         let log = Log::create(dir)?;
         let mut command = Command::new(std::env::current_exe()?);
@@ -64,6 +70,7 @@ impl Node {
                 command.env_remove(name);
             }
         }
+        command.env(FIRST_START_VARIABLE, first_start);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log.writer()?);
         command.process_group(launch.process_group);
         Ok(Self { id, command, log, child: None, is_paused: false })

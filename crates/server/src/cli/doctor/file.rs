@@ -143,8 +143,13 @@ fn missing_feature(key: &str) -> Option<String> {
 async fn first_start(config: &BrokerConfig) -> Option<FirstStart> {
     let dirs = formatting::directories(config);
     let is_empty = |dir: &PathBuf| matches!(format::inspect(dir), Ok(DirectoryState::Empty));
-    if !dirs.iter().all(is_empty) || Founding::is_founder(config).await {
+    if !dirs.iter().all(is_empty) {
         return None;
+    }
+    if Founding::is_founder(config).await {
+        let warning = "the log directories are not formatted. If this node held data, its disk may not be mounted. A new \
+                       node needs `ottla storage format`, except at the first start of the package or the image";
+        return Some(FirstStart { warning: warning.to_owned(), is_known: false });
     }
     let neighbours = neighbours::ask(config).await;
     let warning = neighbours::warning(config, &dirs, &neighbours)?;
