@@ -44,7 +44,8 @@ pub(crate) enum SpaceUse {
     Records,
     /// Output of the log cleaner. It leaves more than coordinators do, so that a large segment cannot stop them.
     Compaction,
-    /// Records of coordinators, including transaction markers. Consumers cannot advance without them.
+    /// Records of coordinators, including transaction markers. Consumers cannot advance without them. SQL statements
+    /// and schemas count as such, because dropping a query, which frees space, writes both.
     Coordinator,
 }
 
@@ -52,7 +53,8 @@ impl SpaceUse {
     /// The purpose of the records of a topic. The name decides, because followers do not know who wrote a batch.
     pub(crate) fn of_topic(topic: &str) -> Self {
         match topic {
-            "__consumer_offsets" | "__transaction_state" | "__share_group_state" => Self::Coordinator,
+            "__consumer_offsets" | "__transaction_state" | "__share_group_state" | "_schemas" => Self::Coordinator,
+            _ if topic.starts_with("_confluent-ksql-") && topic.ends_with("_command_topic") => Self::Coordinator,
             _ => Self::Records,
         }
     }
