@@ -433,3 +433,45 @@ fn a_terminal_shows_progress_and_does_not_interpret_records() {
         }
     });
 }
+
+#[cfg(all(feature = "connect", feature = "sql"))]
+#[test]
+fn statements_spare_the_topics_of_services_with_configured_names() {
+    use crate::support::http::post;
+    use crate::support::service::Service;
+    use crate::support::{eventually, with_node};
+
+    with_node(&[], |node| async move {
+        let (broker, listener) = (node.server.address(), "--set listeners=http://127.0.0.1:0");
+        let start = async |line: &str| Service::start(&format!("{line} -b {broker} {listener}")).await;
+        let (_registry, registry) = start("schema-registry --set kafkastore.topic=contracts").await;
+        let registered = post(registry, "/subjects/s/versions", &json!({ "schema": "\"int\"" })).await;
+        assert_eq!(registered.status, 200, "{registered:?}");
+        let _worker = start(
+            "connect distributed --set group.id=pipes --set config.storage.topic=pipe-configs \
+             --set offset.storage.topic=pipe-offsets --set status.storage.topic=pipe-status \
+             --set config.storage.replication.factor=1 --set offset.storage.replication.factor=1 \
+             --set status.storage.replication.factor=1",
+        )
+        .await;
+        let is_stable = async || node.admin().await.describe_group("pipes").await.is_ok_and(|it| it.state == "Stable");
+        eventually("the worker has its assignment", is_stable).await;
+        node.create("due", &[]).await;
+        let delay = ottla(["delay", "create", "due", "--default-delay", "1h", "-b", &broker.to_string()]);
+        assert_eq!(delay.code, Some(0), "{}", delay.stderr);
+
+        let (_server, address) = start("sql-server").await;
+        let run = async |text: &str| post(address, "/ksql", &json!({ "ksql": text })).await;
+        eventually("the server is ready", async || run("SHOW STREAMS;").await.status == 200).await;
+        for topic in ["contracts", "pipe-configs", "pipe-offsets", "pipe-status", "due.later"] {
+            let create = format!("CREATE STREAM s (v STRING) WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='KAFKA');");
+            assert_eq!(run(&create).await.status, 200, "{topic}");
+            // Producers are meant to write to a waiting topic.
+            let inserted = run("INSERT INTO s VALUES ('a');").await;
+            assert_eq!(inserted.status, if topic == "due.later" { 200 } else { 400 }, "{topic}: {inserted:?}");
+            let dropped = run("DROP STREAM s DELETE TOPIC;").await;
+            assert!(dropped.body.contains("DROP without DELETE TOPIC"), "{topic}: {dropped:?}");
+            assert_eq!(run("DROP STREAM s;").await.status, 200);
+        }
+    });
+}

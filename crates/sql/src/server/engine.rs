@@ -52,6 +52,8 @@ const TOPIC_PAUSE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(3600);
 /// Time until a query that could not start is started again.
 const RETRY_PAUSE: Duration = Duration::from_secs(15);
+/// How long `INSERT INTO … VALUES` relies on the internal topics that the server has found.
+const INTERNAL_TOPICS_AGE: Duration = Duration::from_secs(60);
 
 /// Statements that change something at a time. Further ones wait, and are dropped when their clients leave.
 const MAX_STATEMENTS: usize = 100;
@@ -445,6 +447,7 @@ impl Engine {
         if !needs_schemas {
             check()?;
         }
+        let deleted = self.policy.deleted_topic(&plan, &state.catalog).cloned();
         if let Some(mut topic) = plan.topic {
             new_topic::complete(&self.admin, &parsed.statement, plan.query.as_ref(), &mut topic.configs).await?;
             let topic = NewTopic {
@@ -462,7 +465,7 @@ impl Engine {
             self.register(plan.schemas, actor.clone()).await?;
             check()?;
         }
-        Ok(plan.deleted_topic)
+        Ok(deleted)
     }
 
     /// Deletes topics, as far as they exist.
@@ -482,6 +485,7 @@ impl Engine {
         let target = state.catalog.source(&insert.target).map(|source| source.topic.name.as_str());
         access::check(actor, Operation::Write, target)?;
         self.check_enabled(INSERT_VALUES)?;
+        self.policy.internal.refresh(&self.admin, INTERNAL_TOPICS_AGE).await;
         self.policy.check_writable(target)?;
         let planner =
             Planner { catalog: &state.catalog, functions: &self.functions, settings: &settings, topics: None };

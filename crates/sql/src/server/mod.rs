@@ -19,6 +19,7 @@ mod engine;
 mod event_time;
 mod fault;
 mod headless;
+mod internal_topics;
 mod log;
 mod members;
 mod metastore;

@@ -4,6 +4,8 @@
 //! Restrictions apply to new statements; those in the command topic always replay.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_client::rights::Operation;
 use ottla_client::{Error, ErrorCode};
@@ -16,6 +18,7 @@ use ottla_streams::runtime::{Handlers, ProductionExceptionResponse};
 use super::access::DENIED;
 use super::engine::Engine;
 use super::fault::Fault;
+use super::internal_topics::{InternalTopics, Usage};
 use super::properties::PARTS;
 use super::running::is_registry_failure;
 use crate::catalog::{Catalog, Change};
@@ -24,7 +27,7 @@ use crate::planner::Plan;
 const READ_ONLY: &str = "ksql.readonly.topics";
 pub(super) const INSERT_VALUES: &str = "ksql.insert.into.values.enabled";
 pub(super) const PULL_QUERIES: &str = "ksql.pull.queries.enable";
-/// The internal topics of SQL servers. Every list of topics includes them.
+/// The internal topics of SQL servers, which are always hidden.
 const INTERNAL: &str = "_confluent-ksql-.*";
 
 type Properties = BTreeMap<String, String>;
@@ -43,23 +46,29 @@ fn is(properties: &Properties, name: &str, expected: &str) -> bool {
 pub(super) struct Policy {
     hidden: Vec<Regex>,
     read_only: Vec<Regex>,
+    /// These are read-only, whatever the properties say.
+    pub(super) internal: Arc<InternalTopics>,
 }
 
 impl Policy {
     pub(super) fn new(properties: &Properties) -> Result<Self, ConfigError> {
-        let patterns = |name: &str| {
-            let items = value(properties, name).into_iter().flat_map(|list| list.split(',').chain([INTERNAL]));
+        let patterns = |name: &str, more: Option<&str>| {
+            let items = value(properties, name).into_iter().flat_map(|list| list.split(',')).chain(more);
             let compiled: Result<Vec<_>, _> = items.map(|item| ottla_pattern::whole(item.trim())).collect();
             compiled.map_err(|error| ConfigError::Conflict(format!("invalid regular expression in {name}: {error}")))
         };
-        Ok(Self { hidden: patterns("ksql.hidden.topics")?, read_only: patterns(READ_ONLY)? })
+        Ok(Self {
+            hidden: patterns("ksql.hidden.topics", Some(INTERNAL))?,
+            read_only: patterns(READ_ONLY, None)?,
+            internal: Arc::default(),
+        })
     }
 
     pub(super) fn is_hidden(&self, topic: &str) -> bool {
         self.hidden.iter().any(|pattern| pattern.is_match(topic))
     }
 
-    /// Fails if a plan writes or deletes a read-only topic. Returns the topic that it writes.
+    /// Fails if a plan writes or deletes a read-only topic, or creates an internal one. Returns the topic that it writes.
     pub(super) fn check_plan<'p>(&self, plan: &'p Plan, catalog: &'p Catalog) -> Result<Option<&'p String>, Fault> {
         let sink = if let Some(Change::Create { source, .. }) = &plan.change {
             source.is_query_result.then_some(&source.topic.name)
@@ -67,16 +76,47 @@ impl Policy {
             let name = plan.query.as_ref().and_then(|query| query.entry.as_ref()?.sink.as_ref());
             name.and_then(|name| catalog.source(name)).map(|sink| &sink.topic.name)
         };
-        self.check_writable(sink.into_iter().chain(&plan.deleted_topic).map(String::as_str))?;
+        plan.topic.iter().try_for_each(|topic| self.check_not_internal(&topic.name))?;
+        self.check_writable(sink.map(String::as_str))?;
+        self.check_deletable(self.deleted_topic(plan, catalog).map(String::as_str))?;
         Ok(sink)
+    }
+
+    /// The topic that a plan deletes. A stored view can have an internal topic, and is then dropped without it.
+    pub(super) fn deleted_topic<'p>(&self, plan: &'p Plan, catalog: &Catalog) -> Option<&'p String> {
+        let drops_view = matches!(&plan.change, Some(Change::Drop { name }) if catalog.source(name).is_some_and(|source| source.is_view()));
+        plan.deleted_topic.as_ref().filter(|topic| !drops_view || self.internal.usage(topic).is_none())
+    }
+
+    fn check_not_internal(&self, topic: &str) -> Result<(), Fault> {
+        match self.internal.usage(topic) {
+            Some(Usage::Internal) => Err(Fault::statement(format!(
+                "Topic {topic} is reserved for a broker or a service, so SQL can only read it. Choose another \
+                 KAFKA_TOPIC, or DROP without DELETE TOPIC"
+            ))),
+            Some(Usage::Waiting) | None => Ok(()),
+        }
+    }
+
+    /// Fails if one of the topics is read-only, or holds delayed records.
+    pub(super) fn check_deletable<'t>(&self, topics: impl IntoIterator<Item = &'t str>) -> Result<(), Fault> {
+        topics.into_iter().try_for_each(|topic| match self.internal.usage(topic) {
+            Some(Usage::Waiting) => Err(Fault::statement(format!(
+                "Topic {topic} holds delayed records. DROP without DELETE TOPIC, and use `ottla delay delete`"
+            ))),
+            Some(Usage::Internal) | None => self.check_writable([topic]),
+        })
     }
 
     /// Fails if one of the topics is read-only.
     pub(super) fn check_writable<'t>(&self, topics: impl IntoIterator<Item = &'t str>) -> Result<(), Fault> {
-        match topics.into_iter().find(|topic| self.read_only.iter().any(|pattern| pattern.is_match(topic))) {
-            Some(topic) => Err(Fault::statement(format!("Topic {topic} is protected by {READ_ONLY}"))),
-            None => Ok(()),
+        for topic in topics {
+            self.check_not_internal(topic)?;
+            if self.read_only.iter().any(|pattern| pattern.is_match(topic)) {
+                return Err(Fault::statement(format!("Topic {topic} is protected by {READ_ONLY}")));
+            }
         }
+        Ok(())
     }
 }
 
@@ -120,6 +160,7 @@ impl Engine {
         {
             read.insert(source.topic.name.clone());
         }
+        self.policy.internal.refresh(&self.admin, Duration::ZERO).await;
         let sink = self.policy.check_plan(plan, catalog)?;
         self.validate_access(Operation::Read, read).await?;
         let written = sink.into_iter().cloned().collect();

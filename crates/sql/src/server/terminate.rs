@@ -44,7 +44,8 @@ impl Engine {
         self.journal.refresh().await?;
         let state = self.journal.state();
         let mut topics = results(&state, expressions)?;
-        self.policy.check_writable(topics.iter().map(String::as_str))?;
+        self.policy.internal.refresh(&self.admin, Duration::ZERO).await;
+        self.policy.check_deletable(topics.iter().map(String::as_str))?;
         let statement = parse("TERMINATE ALL;", &Types::new(), &Variables::new());
         let mut sequence = -1;
         for parsed in statement.map_err(Fault::server)? {

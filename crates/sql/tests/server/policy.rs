@@ -70,6 +70,64 @@ fn read_only_topics_reject_new_writers_and_stored_queries_replay() {
 }
 
 #[test]
+fn no_statement_creates_writes_or_deletes_an_internal_topic() {
+    const RESERVED: &str = "is reserved for a broker or a service";
+    with_node(|cluster| async move {
+        let sql = cluster.sql(&[("ksql.readonly.topics", "")]).await;
+        sql.execute(STREAMS).await;
+        let existing = ["__transaction_state", "_confluent-ksql-default__command_topic", "connect-offsets"];
+        cluster.create(existing[2], 1).await;
+        let missing = ["_schemas", "__ottla_links", "__remote_log_metadata", "_ottla-connect-configs"];
+        for topic in existing.into_iter().chain(missing) {
+            for kind in ["STREAM", "MATERIALIZED VIEW"] {
+                let create = format!("CREATE {kind} x WITH (KAFKA_TOPIC='{topic}') AS SELECT note FROM drafts;");
+                assert_rejected(&sql, &create, RESERVED).await;
+            }
+            let declare = |more| {
+                format!("CREATE STREAM peek (note STRING) WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='KAFKA'{more});")
+            };
+            if missing.contains(&topic) {
+                assert_rejected(&sql, &declare(", PARTITIONS=1"), RESERVED).await;
+                continue;
+            }
+            sql.execute(&declare("")).await;
+            for statement in ["INSERT INTO peek VALUES ('a');", "DROP STREAM peek DELETE TOPIC;"] {
+                assert_rejected(&sql, statement, RESERVED).await;
+            }
+            let rows = "{\"target\":\"peek\"}\n{\"note\":\"a\"}\n";
+            let (_, acks) = sql.client.post("/inserts-stream", rows, "application/vnd.ksqlapi.delimited.v1").await;
+            assert!(acks.contains(RESERVED), "{acks}");
+            if topic == existing[1] {
+                assert_rejected(&sql, "INSERT INTO peek SELECT * FROM drafts;", RESERVED).await;
+                assert_eq!(sql.rows("SELECT note FROM peek LIMIT 1;").await.len(), 1);
+            }
+            sql.execute("DROP STREAM peek;").await;
+        }
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn stored_statements_keep_a_topic_that_a_service_has_claimed_since() {
+    with_node(|cluster| async move {
+        let sql = cluster.sql(&[]).await;
+        let view = "CREATE MATERIALIZED VIEW total AS SELECT COUNT(*) AS n FROM drafts;";
+        sql.execute(&format!("{STREAMS} {COPY} {view}")).await;
+        sql.server.stop().await;
+        for id in ["schema-registry-ledger", "schema-registry-TOTAL"] {
+            cluster.producer(&[("transactional.id", id)]).await.init_transactions().await.unwrap();
+        }
+        let sql = cluster.sql(&[]).await;
+        assert_rejected(&sql, "INSERT INTO ledger VALUES ('a');", "is reserved").await;
+        sql.execute("INSERT INTO drafts VALUES ('b');").await;
+        sql.has("SELECT * FROM ledger;", &[json!(["b"])]).await;
+        sql.execute("DROP MATERIALIZED VIEW total;").await;
+        assert!(sql.execute("SHOW TOPICS;").await[0]["topics"].to_string().contains("\"TOTAL\""));
+        sql.server.stop().await;
+    });
+}
+
+#[test]
 fn a_concurrent_drop_does_not_start_a_query_on_a_read_only_topic() {
     with_node(|cluster| async move {
         let sql = cluster.sql(&[("ksql.readonly.topics", "ledger")]).await;
