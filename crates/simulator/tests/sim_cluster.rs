@@ -43,6 +43,7 @@ mod plans {
     mod scrubbing;
     mod share_retries;
     mod shares;
+    mod sql_disks;
     mod support;
     mod tiered_deletions;
     mod tiered_elections;

@@ -116,7 +116,8 @@ fn state_of_queries() {
     let properties = [&QUICK_GROUPS[..], &[("ottla.sql.state.max.bytes", "16777216")]].concat();
     with_node(&properties, |mut node| async move {
         let http = ready(&node, 1).await;
-        assert_eq!(ksql(http, TABLES).await.status, 200);
+        // Compression keeps the changelog within the same limit, so that the files reach it first.
+        assert_eq!(ksql(http, &format!("SET 'compression.type' = 'lz4'; {TABLES}")).await.status, 200);
         let beside = node.server.data().with_file_name("data-sql");
         eventually("the state is beside the log directory", async || {
             fs::read_dir(&beside).unwrap_or_default().iter().any(|entry| entry.name.contains("SMALL"))

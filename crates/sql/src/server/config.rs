@@ -80,7 +80,7 @@ properties! {
     "access.control.allow.origin": String = "", Low => allowed_origin: String,
         "The origin allowed to make cross-origin requests, or `*` for any origin.";
     "ottla.sql.state.max.bytes": Long = none where AtLeast(0), Medium => state_max: StateMax as state_max,
-        "The maximum size on disk of persistent query state, in bytes. Defaults to the entire disk, or to part of it when embedded in a node.";
+        "The maximum size on disk of persistent query state, in bytes. Defaults to the entire disk, or to part of it when embedded in a node. It also limits the internal topics of each query in each log directory of a broker, where the default is a quarter of the disk.";
     "ottla.sql.state.memory.max.bytes": Long = none where AtLeast(0), Medium => state_memory_max_bytes: u64 as memory_max,
         "The maximum size in memory of persistent query state and its caches, in bytes. Defaults to half of the memory, or to two thirds without a state directory.";
     "ottla.sql.time.zone": String = none, Low => time_zone: Option<Zone> as time_zone,

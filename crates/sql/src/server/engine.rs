@@ -179,6 +179,7 @@ impl Engine {
             () = self.follow() => {}
             () = self.queries.watch() => {}
             () = self.queries.watch_inputs(&self.admin) => {}
+            () = self.queries.guard_disks(&self.admin) => {}
             () = membership.maintain(self.admin.cluster(), self.journal.clone()) => {}
         }
         futures_util::future::join(self.queries.stop(), membership.leave()).await;

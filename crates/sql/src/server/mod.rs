@@ -15,6 +15,8 @@ mod clean_up;
 mod command;
 mod config;
 mod discovery;
+mod disk_guard;
+mod disk_rules;
 mod engine;
 mod event_time;
 mod fault;

@@ -68,7 +68,7 @@ impl Policy {
         self.hidden.iter().any(|pattern| pattern.is_match(topic))
     }
 
-    /// Fails if a plan writes or deletes a read-only topic, or creates an internal one. Returns the topic that it writes.
+    /// Fails if a plan writes or deletes a read-only topic, or creates an internal one. Returns the one it writes.
     pub(super) fn check_plan<'p>(&self, plan: &'p Plan, catalog: &'p Catalog) -> Result<Option<&'p String>, Fault> {
         let sink = if let Some(Change::Create { source, .. }) = &plan.change {
             source.is_query_result.then_some(&source.topic.name)
@@ -84,7 +84,8 @@ impl Policy {
 
     /// The topic that a plan deletes. A stored view can have an internal topic, and is then dropped without it.
     pub(super) fn deleted_topic<'p>(&self, plan: &'p Plan, catalog: &Catalog) -> Option<&'p String> {
-        let drops_view = matches!(&plan.change, Some(Change::Drop { name }) if catalog.source(name).is_some_and(|source| source.is_view()));
+        let is_view = |name| catalog.source(name).is_some_and(|source| source.is_view());
+        let drops_view = matches!(&plan.change, Some(Change::Drop { name }) if is_view(name));
         plan.deleted_topic.as_ref().filter(|topic| !drops_view || self.internal.usage(topic).is_none())
     }
 

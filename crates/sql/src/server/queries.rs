@@ -22,7 +22,8 @@ use super::begin;
 use super::chains::{intermediate_topics, output_topic, upstream_flows};
 use super::clean_up::{clean_up, clean_up_all};
 use super::command::STREAMS;
-use super::config::SqlConfig;
+use super::config::{SqlConfig, StateMax};
+use super::disk_guard::DiskGuard;
 use super::log::ServerLog;
 use super::metastore::{Metastore, PersistentQuery};
 use super::new_topic::{NO_LIMIT, TIMESTAMP_LIMIT};
@@ -47,6 +48,7 @@ const CLOSE_PATIENCE: Duration = Duration::from_secs(30);
 pub(crate) struct Queries {
     running: Mutex<BTreeMap<String, Arc<Running>>>,
     pub(super) state: QueryState,
+    disk_guard: DiskGuard,
     pub(super) upstream: UpstreamCache,
     handlers: Handlers,
     starts: Starts,
@@ -92,9 +94,11 @@ impl Queries {
         let address = host.rsplit_once(':').and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
         let client = config.client.clone();
         let running = Mutex::default();
+        let max_bytes = if let StateMax::Bytes(bytes) = config.state_max { Some(bytes) } else { None };
         Self {
             running,
             state,
+            disk_guard: DiskGuard::new(max_bytes),
             upstream: UpstreamCache::default(),
             starts,
             thread_limits: ThreadLimits::of_server(config.state_memory_max_bytes),
@@ -145,6 +149,11 @@ impl Queries {
     /// Tracks the offline and the recreated inputs of the queries. Never returns.
     pub(super) async fn watch_inputs(&self, admin: &Admin) {
         super::offline::watch(&self.running, admin.cluster(), &self.log).await;
+    }
+
+    /// Keeps the queries from filling the disks of the brokers. Never returns.
+    pub(super) async fn guard_disks(&self, admin: &Admin) {
+        self.disk_guard.watch(&self.running, admin).await;
     }
 
     /// The states of all queries, in words of `SHOW QUERIES`.
@@ -389,6 +398,8 @@ impl Queries {
         let mut config = streams_config(&self.client, settings, &application);
         config.application_server.clone_from(&self.address);
         config.state_budget = self.state.budget.clone();
+        let disk = self.disk_guard.admit();
+        config.throttle = Some(Arc::clone(&disk.throttle));
         config.latest_offsets = begin::read(settings, time::wall_clock_ms());
         config.initial_topics = begin::topics(settings);
         config.keeps_internal_partitions = true;
@@ -417,6 +428,7 @@ impl Queries {
             changelogs,
             flows,
             registry,
+            disk: Some(disk),
             ..Running::new(query, since, Ok(streams))
         })
     }

@@ -9,6 +9,7 @@ use ottla_streams::store::StateFull;
 use ottla_streams::{Flow, StreamsError};
 use parking_lot::Mutex;
 
+use super::disk_guard::QueryDisk;
 use super::metastore::PersistentQuery;
 use super::recreated::StateSources;
 use super::standby::StandbySetting;
@@ -43,6 +44,8 @@ pub(crate) struct Running {
     pub(super) flows: Option<Vec<Flow>>,
     pub(super) registry: Option<Arc<QueryRegistry>>,
     pub(super) standby: StandbySetting,
+    /// `None` if the query has not started.
+    pub(super) disk: Option<Arc<QueryDisk>>,
     /// A partition of [`Self::topics`] that has had no leader for several seconds.
     pub(super) offline: Mutex<Option<TopicPartition>>,
     pub(super) state_sources: Mutex<StateSources>,
@@ -66,6 +69,7 @@ impl Running {
             flows: None,
             registry: None,
             standby: StandbySetting::default(),
+            disk: None,
             offline: Mutex::default(),
             state_sources: StateSources::of(&query.plan, Some(&query.settings)).into(),
         }
@@ -97,17 +101,28 @@ impl Running {
         self.streams.as_ref().is_ok_and(|streams| !streams.state().has_ended())
     }
 
+    /// Its use of the brokers' disks, unless it is paused or has ended.
+    pub(super) fn writing_disk(&self) -> Option<&Arc<QueryDisk>> {
+        let writes = self.is_live() && self.streams.as_ref().is_ok_and(|streams| !streams.is_paused());
+        self.disk.as_ref().filter(|_| writes)
+    }
+
+    /// The topics to which it sends rows.
+    pub(super) fn sinks(&self) -> impl Iterator<Item = &String> {
+        self.flows.iter().flatten().map(|flow| &flow.output).chain(self.query.plan.view_topic())
+    }
+
     /// The topics that it reads or writes: sources, repartition topics, sinks and changelogs.
     pub(super) fn topics(&self) -> impl Iterator<Item = String> {
-        let sinks = self.flows.iter().flatten().map(|flow| &flow.output).chain(self.query.plan.view_topic());
-        let others = self.repartitions.iter().flatten().chain(sinks).chain(&self.changelogs);
+        let others = self.repartitions.iter().flatten().chain(self.sinks()).chain(&self.changelogs);
         self.query.plan.topics().into_iter().chain(others.cloned())
     }
 
     /// Why the query waits. An offline partition does not hide an error.
     fn waiting(&self, streams: &KafkaStreams) -> Option<String> {
         let offline = self.offline.lock().as_ref().map(|partition| format!("the partition {partition} is offline"));
-        match (streams.blocked().or_else(|| self.waiting_for_registry(streams)), offline) {
+        let for_space = self.writing_disk().and_then(|disk| disk.waiting());
+        match (for_space.or_else(|| streams.blocked()).or_else(|| self.waiting_for_registry(streams)), offline) {
             (Some(cause), Some(offline)) => Some(format!("{offline}, and {cause}")),
             (Some(cause), None) => Some(cause),
             (None, offline) => offline.filter(|_| {
@@ -143,6 +158,10 @@ impl Running {
             Ok(streams) => current(streams).map(|error| match error {
                 RuntimeError::StateFull(StateFull::Disk(_)) => {
                     format!("{error}. Free disk space, then RESUME {};", self.query.plan.id)
+                }
+                RuntimeError::StateFull(StateFull::Topics(_)) => {
+                    let id = &self.query.plan.id;
+                    format!("{error}. Drop the query to delete them, or raise the limit and RESUME {id};")
                 }
                 RuntimeError::StateFull(_) => {
                     let id = &self.query.plan.id;

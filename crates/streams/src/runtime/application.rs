@@ -9,7 +9,9 @@ use ottla_env::log_limit::LogLimit;
 use ottla_env::{time, watch};
 use ottla_metrics::{Counter, Exposition, Kind, Labels};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
+use super::backlog::Backlogs;
 use super::changelogs::RestoreListener;
 use super::collector::ProductionExceptionHandler;
 use super::config::StreamsConfig;
@@ -55,6 +57,9 @@ pub(crate) struct Application {
     pub(crate) window_changelogs: Arc<Mutex<WindowChangelogs>>,
     /// See [`KafkaStreams::expect_complete`](super::KafkaStreams::expect_complete).
     pub(crate) complete_topics: Mutex<BTreeSet<String>>,
+    pub(crate) backlogs: Mutex<Backlogs>,
+    /// Asks for a measurement of `backlogs`.
+    pub(crate) wants_backlogs: Notify,
     pub(crate) start_offsets: Mutex<StartOffsets>,
     pub(crate) failure: Mutex<Failure>,
     pub(crate) log_limit: LogLimit,

@@ -1,6 +1,7 @@
 //! [`StreamsConfig`]: the properties of an application, by the names in Kafka Streams.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::config::{IsolationLevel, OffsetReset, providers};
@@ -11,6 +12,7 @@ use ottla_config::{ConfigError, Unserved, properties};
 use ottla_env::memory::scaled;
 
 use super::initial_topic::InitialTopic;
+use super::throttle::Throttle;
 use crate::event_time::TimeSettings;
 use crate::store::StateBudget;
 
@@ -154,6 +156,9 @@ properties! {
         /// An output topic whose `retention.ms` counts from the time of the write, even for old timestamps.
         #[doc(hidden)]
         pub retained_output: Option<String> = None,
+        /// Limits what the application writes, and makes the writers of repartition topics wait for their readers.
+        #[doc(hidden)]
+        pub throttle: Option<Arc<Throttle>> = None,
         overrides: Vec<(Client, String, String)> = Vec::new(),
     }
     "application.id": String = none, High => application_id: String,

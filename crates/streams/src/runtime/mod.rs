@@ -10,6 +10,7 @@
 
 mod alignment;
 mod application;
+mod backlog;
 pub(crate) mod caller;
 mod changelogs;
 mod cleaner;
@@ -37,6 +38,7 @@ mod streams;
 mod supervisor;
 mod tasks;
 mod thread;
+mod throttle;
 mod watermark;
 mod window_changelogs;
 #[doc(hidden)]
@@ -60,5 +62,7 @@ pub use retention_marker::marker_compaction_warning;
 pub use state::{State, StateListener};
 pub use streams::KafkaStreams;
 pub use tasks::TaskPhase;
+#[doc(hidden)]
+pub use throttle::{Grant, Throttle};
 #[doc(hidden)]
 pub use watermark::poll::EventTimeStatus;

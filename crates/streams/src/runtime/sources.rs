@@ -56,6 +56,17 @@ pub(crate) struct Sources {
     idle: TaskIdle,
     /// Why the first record cannot be read, and the time of the next attempt on the monotonic clock.
     pub(crate) blocked: Option<(String, i64)>,
+    pub(crate) hold: Hold,
+}
+
+/// Whether a task must write nothing for now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hold {
+    None,
+    /// It is held, and the next commit flushes its caches.
+    New,
+    /// It is held, and has done nothing since a commit.
+    Flushed,
 }
 
 /// What a task can do next.
@@ -71,7 +82,8 @@ pub(crate) enum Readiness {
 
 impl Sources {
     pub(crate) fn new(partitions: impl IntoIterator<Item = TopicPartition>, idle: TaskIdle) -> Self {
-        Self { partitions: partitions.into_iter().map(|tp| (tp, Source::default())).collect(), idle, blocked: None }
+        let partitions = partitions.into_iter().map(|tp| (tp, Source::default())).collect();
+        Self { partitions, idle, blocked: None, hold: Hold::None }
     }
 
     pub(crate) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
@@ -193,10 +205,15 @@ impl Sources {
         self.partitions.iter().map(|(tp, source)| (tp, source.queued))
     }
 
+    /// As [`Self::lengths`], but any record fills the queue of a held task.
+    pub(crate) fn fill_levels(&self) -> impl Iterator<Item = (&TopicPartition, usize)> {
+        self.lengths().map(|(tp, length)| (tp, if length > 0 && self.hold != Hold::None { usize::MAX } else { length }))
+    }
+
     /// Returns whether the task may process a record. `lag` is the number of records that the broker has and the
     /// consumer has not returned; `None` while it is unknown.
     pub(crate) fn readiness(&mut self, now_ms: i64, lag: impl Fn(&TopicPartition) -> Option<i64>) -> Readiness {
-        if self.partitions.values().all(|source| source.queued == 0) {
+        if self.hold != Hold::None || self.partitions.values().all(|source| source.queued == 0) {
             return Readiness::Waiting;
         }
         if let Some((_, retry_ms)) = self.blocked.as_ref().filter(|(_, retry_ms)| *retry_ms > now_ms) {

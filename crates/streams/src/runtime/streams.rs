@@ -10,8 +10,10 @@ use ottla_client::{Cluster, Error, Uuid};
 use ottla_env::log_limit::LogLimit;
 use ottla_env::{random, time, watch};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::application::{Application, Metrics, Orders, TaskStatus, Totals};
+use super::backlog::Backlogs;
 use super::config::StreamsConfig;
 use super::error::RuntimeError;
 use super::handlers::{Handlers, UncaughtExceptionResponse};
@@ -21,7 +23,7 @@ use super::watermark::Watermarks;
 use super::watermark::poll::EventTimeStatus;
 use super::window_changelogs::WindowChangelogs;
 use super::{group, partitions};
-use crate::store::DiskStores;
+use crate::store::{DiskStores, StateFull};
 use crate::{Flow, GlobalTask, HandlerResponse, RecordCounts, TaskConfig, TaskId, Topology};
 
 /// An instance of an application. Instances with the same `application.id` share the tasks of the topology.
@@ -116,6 +118,8 @@ impl KafkaStreams {
             event_time: Mutex::default(),
             complete_topics: Mutex::default(),
             window_changelogs: Arc::new(WindowChangelogs::new(&topology, &config.application_id).into()),
+            backlogs: Backlogs::new(&subtopologies, config.commit_interval()).into(),
+            wants_backlogs: Notify::new(),
             start_offsets: Mutex::default(),
             failure: Mutex::default(),
             log_limit: LogLimit::new(),
@@ -174,6 +178,12 @@ impl KafkaStreams {
                 Err(Error::Timeout { what: "closing the application".to_owned(), after: timeout, last: None }.into())
             }
         }
+    }
+
+    /// Commits, and ends in [`State::Error`] because the state has no more space.
+    #[doc(hidden)]
+    pub fn stop_full(&self, cause: StateFull) {
+        self.supervised.fail(RuntimeError::StateFull(cause));
     }
 
     /// Stops the processing of records. The instance keeps its tasks, and its standby tasks go on.

@@ -26,7 +26,7 @@ use super::global::GlobalFeeder;
 use super::handlers::{UncaughtExceptionHandler, UncaughtExceptionResponse};
 use super::state::State;
 use super::thread::{MAX_QUERIES, Query, StreamThread};
-use super::{group, partitions, retention, watermark, window_changelogs, work_memory};
+use super::{backlog, group, partitions, retention, watermark, window_changelogs, work_memory};
 use crate::GlobalTask;
 
 /// How long a member waits until the coordinator has heard that all members shall stop.
@@ -50,7 +50,7 @@ impl Supervised {
     }
 
     /// Notes an error, and stops all threads.
-    fn fail(&self, error: RuntimeError) {
+    pub(super) fn fail(&self, error: RuntimeError) {
         tracing::error!(application = self.application.config.application_id, %error, "the application is shutting down");
         *self.error.lock() = Some(error);
         self.application.state.become_state(State::PendingError);
@@ -108,13 +108,14 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
     }
 }
 
-/// Follows the partitions, the watermarks and the changelogs of windows until the application stops.
+/// Follows the partitions, the backlogs, the watermarks and the changelogs of windows until the application stops.
 async fn watch_cluster(application: Arc<Application>) {
     let mut orders = application.orders.subscribe();
     tokio::select! {
         biased;
         _ = orders.wait_for(|orders| orders.stops) => {}
         () = partitions::watch(&application) => {}
+        () = backlog::watch(&application), if application.config.throttle.is_some() => {}
         () = watermark::poll::run(&application), if application.has_windows => {}
         () = window_changelogs::run(&application), if application.has_windows => {}
     }

@@ -14,7 +14,7 @@ use super::alignment::{Alignment, ReadyTask};
 use super::error::RuntimeError;
 use super::metadata::{INITIAL_PARTITIONS, OffsetTimes};
 use super::slice_clock::{SliceClock, SliceTime};
-use super::sources::{Readiness, Sources};
+use super::sources::{Hold, Readiness, Sources};
 use super::watermark::{Position, Watermarks};
 use crate::event_time::CommittedTime;
 use crate::store::{StateBudget, Taken, Unsent};
@@ -58,6 +58,11 @@ impl LiveTask {
     /// Whether nothing stands between the task and its work.
     pub(crate) fn is_settled(&self) -> bool {
         matches!(self.phase, TaskPhase::Standby | TaskPhase::Running)
+    }
+
+    /// Whether the task runs, and nothing holds it.
+    fn may_work(&self) -> bool {
+        self.phase == TaskPhase::Running && self.sources.hold == Hold::None
     }
 
     /// Sets where and when the task goes on.
@@ -253,7 +258,7 @@ impl Tasks {
     /// Whether [`Self::work`] has anything to do.
     pub(crate) fn has_work(&mut self, lag: impl Fn(&TopicPartition) -> Option<i64>) -> bool {
         let now_ms = time::wall_clock_ms();
-        self.in_phase(TaskPhase::Running).any(|(_, live)| {
+        self.live.values().filter(|live| live.may_work()).any(|live| {
             live.task.outbox_len() > 0 || live.task.has_pending_results() || live.task.has_due_punctuation(now_ms)
         }) || self.readiness(lag) == Readiness::Ready
     }
@@ -272,7 +277,8 @@ impl Tasks {
         }
         let share = Share::current();
         self.alignment.update(ready, share.as_ref().and_then(Share::room), time::wall_clock_ms(), now_ms);
-        self.in_phase(TaskPhase::Running).map(|(id, _)| id).filter(|id| !self.alignment.defers(*id, now_ms)).collect()
+        let working = self.live.iter().filter(|(_, live)| live.may_work());
+        working.map(|(id, _)| *id).filter(|id| !self.alignment.defers(*id, now_ms)).collect()
     }
 
     /// Processes records of all running tasks for a slice of time, and calls punctuations that are due. What the tasks
@@ -309,7 +315,7 @@ impl Tasks {
             self.bound_caches(work)?;
             self.count_memory()?;
         }
-        for live in self.live.values_mut().filter(|live| live.phase == TaskPhase::Running) {
+        for live in self.live.values_mut().filter(|live| live.may_work()) {
             let outcome = guarded(|| live.task.punctuate(PunctuationType::WallClockTime, time::wall_clock_ms()));
             live.task.write_outbox(&mut work.output);
             self.is_dirty |= outcome? || !work.output.is_empty();
@@ -358,7 +364,13 @@ impl Tasks {
     pub(crate) fn prepare_commit(&mut self) -> Result<Vec<OutputRecord>, RuntimeError> {
         let mut output = Vec::new();
         for live in self.live.values_mut().filter(|live| live.phase == TaskPhase::Running) {
-            guarded(|| live.task.commit())?;
+            // A batch processor continues its work in a commit, which a held task must not do again and again.
+            if live.sources.hold != Hold::Flushed {
+                guarded(|| live.task.commit())?;
+            }
+            if live.sources.hold == Hold::New {
+                live.sources.hold = Hold::Flushed;
+            }
         }
         // If a task fails, the others keep their output for a later commit.
         for live in self.live.values_mut().filter(|live| live.phase == TaskPhase::Running) {
@@ -527,73 +539,4 @@ fn input(record: ConsumerRecord) -> InputRecord {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-    use crate::runtime::config::TaskIdle;
-    use crate::{BoxError, Context, GlobalStores, Processor, Punctuation, Record, StreamsBuilder, TaskConfig};
-
-    /// Writes a record with each punctuation.
-    struct Ticker;
-
-    impl Processor<String, String, String, String> for Ticker {
-        fn init(&mut self, context: &mut Context<'_, String, String>) -> Result<(), BoxError> {
-            context.schedule(Duration::from_secs(1), PunctuationType::StreamTime);
-            Ok(())
-        }
-
-        fn process(
-            &mut self,
-            _: &mut Context<'_, String, String>,
-            _: Record<'_, String, String>,
-        ) -> Result<(), BoxError> {
-            Ok(())
-        }
-
-        fn punctuate(&mut self, context: &mut Context<'_, String, String>, due: Punctuation) -> Result<(), BoxError> {
-            context.forward(Record::new(None, Some(&"tick".to_owned()), due.timestamp_ms))
-        }
-    }
-
-    /// Starts a task at a committed stream time, with records of these timestamps. Returns the times of its ticks.
-    fn ticks(stream_time_ms: i64, timestamps: &[i64]) -> Vec<i64> {
-        let builder = StreamsBuilder::new();
-        builder.stream::<String, String>("in").process(|| Ticker, &[]).to("out");
-        let id = TaskId { subtopology: 0, partition: 0 };
-        let (config, globals) = (Arc::new(TaskConfig::new("app")), Arc::new(GlobalStores::default()));
-        let mut task = Task::new(&builder.build().unwrap(), id, config, globals, 0).unwrap();
-        let tp = TopicPartition::new("in", 0);
-        task.resume(&tp.topic, 0, stream_time_ms, BTreeMap::new());
-        let mut sources = Sources::new([tp.clone()], TaskIdle::Disabled);
-        for (offset, timestamp_ms) in timestamps.iter().copied().enumerate() {
-            task.enqueue(InputRecord {
-                topic: tp.topic.clone(),
-                partition: 0,
-                offset: offset as i64,
-                timestamp_ms,
-                key: None,
-                value: None,
-                headers: Vec::new(),
-            });
-            sources.queued(&tp, 1);
-        }
-        let mut tasks = Tasks::new(0, &StateBudget::default());
-        tasks.live.insert(id, LiveTask { task, phase: TaskPhase::Restoring, sources, restored: BTreeMap::new() });
-        tasks.start(id).unwrap();
-        let mut work = Work::default();
-        tasks.work(&mut work, |_| Some(0)).unwrap();
-        assert_eq!(work.processed, timestamps.len() as u64);
-        work.output.iter().filter_map(|record| record.timestamp_ms).collect()
-    }
-
-    #[test]
-    fn a_punctuation_on_stream_time_follows_each_record_that_makes_it_due() {
-        assert_eq!(ticks(-1, &[0, 100, 1_000, 1_500, 5_000]), [0, 1_000, 5_000]);
-    }
-
-    #[test]
-    fn what_a_task_writes_at_its_start_precedes_the_output_of_its_records() {
-        assert_eq!(ticks(3_100, &[3_200, 4_500]), [3_100, 4_500]);
-    }
-}
+mod tests;

@@ -55,6 +55,10 @@ pub enum StateFull {
     /// The file system is full.
     #[error("not enough disk space for the state: {0}")]
     Disk(String),
+    /// The internal topics take too much space on a broker.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Topics(String),
 }
 
 impl StateFull {

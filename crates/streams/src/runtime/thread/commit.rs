@@ -25,19 +25,25 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 impl StreamThread {
     pub(super) async fn commit_if_due(&mut self) -> Result<(), ThreadError> {
-        let interval = self.application.config.commit_interval();
+        let config = &self.application.config;
+        // Watermarks and the writers of repartition topics wait for committed offsets.
+        let (interval, is_awaited) = (config.commit_interval(), config.watermark_enable || config.throttle.is_some());
         if self.committed_at.elapsed() < interval {
             Ok(())
         } else if self.tasks.is_dirty {
             self.commit().await
-        } else if self.application.config.watermark_enable && self.progress_at.elapsed() >= interval {
+        } else if self.is_purge_urgent() {
+            // A held task would otherwise leave processed records in place until it may write again.
+            self.tasks.has_advanced = true;
+            Box::pin(self.commit()).await
+        } else if is_awaited && self.progress_at.elapsed() >= interval {
             Box::pin(self.commit_progress()).await
         } else {
             Ok(())
         }
     }
 
-    /// Commits a new watermark, or a position after transaction markers, because downstream watermarks wait for them.
+    /// Commits a new watermark, or a position after transaction markers.
     async fn commit_progress(&mut self) -> Result<(), ThreadError> {
         let has_moved = |(_, live): (_, &LiveTask)| live.sources.has_moved(|tp| self.consumer.position(tp));
         if self.tasks.has_advanced || self.tasks.in_phase(TaskPhase::Running).any(has_moved) {

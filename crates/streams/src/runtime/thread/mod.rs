@@ -14,6 +14,7 @@ mod abandoned;
 mod assign;
 mod commit;
 mod event_time;
+mod hold;
 mod purge;
 mod recover;
 mod stall;
@@ -91,6 +92,8 @@ pub(crate) struct StreamThread {
     partitions_at: Instant,
     checkpointed_at: Instant,
     purged_at: Instant,
+    /// Whether a commit has followed the last purge.
+    has_unpurged: bool,
     reported_at: Instant,
     failures: FailureSeries,
     stall: Stall,
@@ -146,6 +149,7 @@ impl StreamThread {
             partitions_at: Instant::now(),
             checkpointed_at: Instant::now(),
             purged_at: Instant::now(),
+            has_unpurged: false,
             reported_at: Instant::now(),
             failures: FailureSeries::default(),
             stall: Stall::None,
@@ -186,6 +190,7 @@ impl StreamThread {
         is_busy |= self.restore(Duration::ZERO).await?;
         let lacks_memory = self.count_input();
         if !self.application.orders().is_paused {
+            self.hold_tasks();
             is_busy |= self.fetch(lacks_memory).await?;
             is_busy |= self.process(lacks_memory).await?;
         }
@@ -210,6 +215,11 @@ impl StreamThread {
             longest = longest.min(Duration::from_millis(u64::try_from(at_ms - time::monotonic_ms()).unwrap_or(0)));
         }
         let reads = !self.application.orders().is_paused && self.tasks.has(TaskPhase::Running);
+        // The poll must not add to the queues of tasks that cannot work.
+        let levels = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.fill_levels());
+        for (tp, _) in levels.filter(|(_, level)| *level > config.buffered_records_per_partition) {
+            self.consumer.pause(tp);
+        }
         let restores = !self.changelogs.is_empty();
         let (mut restored, mut found) = (Vec::new(), None);
         tokio::select! {
@@ -246,7 +256,7 @@ impl StreamThread {
             return Ok(false);
         }
         let limit = if lacks_memory { 0 } else { self.application.config.buffered_records_per_partition };
-        let lengths = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.lengths());
+        let lengths = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.fill_levels());
         let lengths: Vec<_> = lengths.map(|(tp, length)| (tp.clone(), length)).collect();
         if lengths.iter().all(|(_, length)| *length > 0) {
             return Ok(false);
@@ -307,6 +317,7 @@ impl StreamThread {
     }
 
     async fn write(&mut self, records: &mut Vec<OutputRecord>) -> Result<(), Error> {
+        self.count_output(records);
         if let Some(mut marker) = self.marker.take_if(|marker| marker.may_be_due(records)) {
             let precede = async {
                 marker.precede(records).await;

@@ -2,6 +2,7 @@
 //! The same holds for expired windows in changelogs.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_client::{Admin, Cluster, Error, OffsetAndMetadata, TopicPartition};
 use ottla_env::task;
@@ -13,13 +14,24 @@ use crate::runtime::retention::delete_records;
 use crate::runtime::tasks::TaskPhase;
 use crate::runtime::window_changelogs::delete_expired;
 
+/// The time between two purges while space is scarce.
+const URGENT_INTERVAL: Duration = Duration::from_secs(1);
+
 impl StreamThread {
+    /// Whether space is scarce, and committed records can be deleted.
+    pub(super) fn is_purge_urgent(&self) -> bool {
+        self.has_unpurged
+            && self.purged_at.elapsed() >= URGENT_INTERVAL
+            && self.application.config.throttle.as_ref().is_some_and(|throttle| throttle.rest().is_tight)
+    }
+
     /// Deletes the records before committed offsets, as often as `repartition.purge.interval.ms` says.
     pub(super) fn purge_if_due(&mut self, committed: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
-        if self.purged_at.elapsed() < self.application.config.repartition_purge_interval {
+        self.has_unpurged = true;
+        if self.purged_at.elapsed() < self.application.config.repartition_purge_interval && !self.is_purge_urgent() {
             return;
         }
-        self.purged_at = Instant::now();
+        (self.purged_at, self.has_unpurged) = (Instant::now(), false);
         self.purge_changelogs();
         let repartition = self.application.subtopologies.values().flat_map(|found| &found.repartition_source_topics);
         let topics: Vec<&str> = repartition.map(|topic| topic.name.as_str()).collect();
