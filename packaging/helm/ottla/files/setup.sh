@@ -45,6 +45,11 @@ fi
 if [[ -v SQL_USER ]]; then
     for type in "" group: transactional-id:; do allow "$SQL_USER" all "${type}_confluent-ksql-$SQL_SERVICE" --prefixed; done
     allow "$SQL_USER" write "transactional-id:$SQL_SERVICE"
+    allow "$SQL_USER" describe cluster
+fi
+if [[ -n ${MONITORING_USER-} ]]; then
+    allow "$MONITORING_USER" describe,describe-configs cluster
+    for resource in '*' 'group:*'; do allow "$MONITORING_USER" describe "$resource"; done
 fi
 if [[ $SCHEMA_REGISTRY == true ]]; then
     # The registry itself would create the topic with fewer replicas while a broker is down.

@@ -84,6 +84,11 @@ spec:
             - {name: SQL_USER, value: {{ quote .Values.sql.user }}}
             - {name: SQL_SERVICE, value: {{ include "ottla.sqlService" . }}}
             {{- end }}
+            {{- if and .Values.security.enabled .Values.monitoring.loginSecret }}
+            - name: MONITORING_USER
+              valueFrom:
+                secretKeyRef: {name: {{ quote .Values.monitoring.loginSecret }}, key: username, optional: true}
+            {{- end }}
 {{- if .Values.apply }}
 ---
 apiVersion: v1
