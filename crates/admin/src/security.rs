@@ -8,7 +8,7 @@ use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionTyp
 use ottla_client::admin::{BrokerLogin, QuotaEntity, ScramMechanism, Secret};
 use ottla_client::{Admin, Error};
 use ottla_env::time;
-use ottla_metadata::acl_hosts::{HostRange, host_address};
+use ottla_metadata::acl_hosts::HostRange;
 use ottla_metadata::{quota, topic_name};
 
 use crate::acls::{self, Resource};
@@ -109,10 +109,7 @@ pub fn acl_warning(acl: &AclBinding) -> Option<String> {
     let no_wildcard =
         |name: &str| format!("`*` is a wildcard only as a whole literal name, so `{name}` matches only names with `*`");
     if host != WILDCARD && HostRange::of_acl(host).is_none() {
-        Some(match host.parse().map(host_address) {
-            Ok(address) => format!("host {host} matches no client; write it as {address}"),
-            Err(_) => format!("host {host} matches no client; use an IP address or a range"),
-        })
+        Some(format!("host {host} matches no client; use an IP address or a range"))
     } else if kind != "User" && kind.eq_ignore_ascii_case("User") {
         Some(format!("principal types are case-sensitive; the principal of a user is User:{user}"))
     } else if user.is_empty() {
@@ -255,7 +252,7 @@ mod tests {
             ("Group:ops", "10.0.0.0/8", "orders", true, None),
             ("*", "0:0:0:0:0:0:0:1", "group:*", false, None),
             ("alice", "localhost", "orders", false, Some("use an IP address")),
-            ("alice", "::1", "orders", false, Some("write it as 0:0:0:0:0:0:0:1")),
+            ("alice", "::1", "orders", false, None),
             ("user:alice", "*", "orders", false, Some("User:alice")),
             ("z*", "*", "orders", false, Some("`z*` matches only")),
             ("User:", "*", "orders", false, Some("no name")),

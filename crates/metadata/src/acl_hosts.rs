@@ -23,15 +23,21 @@ pub enum CidrError {
 }
 
 impl HostRange {
-    /// The addresses of an ACL's host other than `*`; `None` if it matches no client. Kafka compares a single address
-    /// as Java writes it, so neither the name of a host nor `::1` matches.
+    /// The addresses of an ACL's host other than `*`; `None` if it matches no client, like the name of a host. A single
+    /// address can have any spelling, as from Kafka 4.4.1.
     #[must_use]
     pub fn of_acl(host: &str) -> Option<Self> {
         if host.contains('/') {
             return Self::from_cidr(host).ok();
         }
-        let address = host.parse().ok().filter(|address| host_address(*address) == host)?;
-        Some(Self { address, prefix_bits: width(address) })
+        single_address(host).map(|address| Self { address, prefix_bits: width(address) })
+    }
+
+    /// An address in the range.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address(self) -> IpAddr {
+        self.address
     }
 
     /// Reads a range such as `10.0.0.0/8` or `2001:db8::/32`. Bits after the prefix do not count.
@@ -41,9 +47,9 @@ impl HostRange {
     pub fn from_cidr(text: &str) -> Result<Self, CidrError> {
         let (address, length) = text.split_once('/').unwrap_or((text, ""));
         let (address, length) = if address.contains(':') {
-            (ipv6(address).map(IpAddr::from), length.parse::<i32>().ok().and_then(|n| u32::try_from(n).ok()))
+            (ipv6_of_range(address).map(IpAddr::from), length.parse::<i32>().ok().and_then(|n| u32::try_from(n).ok()))
         } else {
-            (ipv4(address).map(IpAddr::from), digits(length, 2))
+            (ipv4(address, 3).map(IpAddr::from), digits(length, 2))
         };
         let address = address.ok_or(CidrError::Address)?;
         let prefix_bits = length.filter(|bits| *bits <= width(address));
@@ -78,6 +84,21 @@ pub fn host_address(address: IpAddr) -> String {
     }
 }
 
+/// Java's spelling of an ACL's host, if the host is a single address with another spelling. Kafka 4.4.0 and most earlier
+/// releases compare the text, so that such a host matches no client there.
+#[doc(hidden)]
+#[must_use]
+pub fn respelled(host: &str) -> Option<String> {
+    single_address(host).map(host_address).filter(|spelling| spelling != host)
+}
+
+/// Leading zeros are decimal, a zone is ignored, and an IPv4-mapped address is IPv4. Brackets are not allowed.
+fn single_address(host: &str) -> Option<IpAddr> {
+    let is_zone = |zone: &str| !zone.is_empty() && zone.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
+    let without_zone = host.split_once('%').filter(|(_, zone)| is_zone(zone)).map_or(host, |(address, _)| address);
+    ipv4(host, usize::MAX).map(IpAddr::from).or_else(|| Some(ipv6(without_zone)?.to_canonical()))
+}
+
 fn width(address: IpAddr) -> u32 {
     if address.is_ipv4() { Ipv4Addr::BITS } else { Ipv6Addr::BITS }
 }
@@ -87,18 +108,26 @@ fn digits(text: &str, most: usize) -> Option<u32> {
     text.parse().ok().filter(|_| text.len() <= most && text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-fn ipv4(text: &str) -> Option<Ipv4Addr> {
-    let octets: Option<Vec<u8>> = text.split('.').map(|octet| u8::try_from(digits(octet, 3)?).ok()).collect();
+fn ipv4(text: &str, octet_digits: usize) -> Option<Ipv4Addr> {
+    let octets: Option<Vec<u8>> =
+        text.split('.').map(|octet| u8::try_from(digits(octet, octet_digits)?).ok()).collect();
     <[u8; 4]>::try_from(octets?).ok().map(Ipv4Addr::from)
 }
 
-/// Java allows brackets, a zone, and any number of zeros before a group. An IPv4-mapped address is IPv4 there.
+/// Java allows any number of zeros before a group, and leading zeros in an embedded IPv4 address.
 fn ipv6(text: &str) -> Option<Ipv6Addr> {
+    let short = |group: &str| match u16::from_str_radix(group, 16) {
+        Ok(number) if !group.starts_with('+') => format!("{number:x}"),
+        _ => ipv4(group, usize::MAX).map_or_else(|| group.to_owned(), |embedded| embedded.to_string()),
+    };
+    text.split(':').map(short).collect::<Vec<_>>().join(":").parse().ok()
+}
+
+/// The address of a range can have brackets and a zone. An IPv4-mapped address is IPv4 in Java.
+fn ipv6_of_range(text: &str) -> Option<Ipv6Addr> {
     let text = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     let text = text.split_once('%').map_or(text, |(address, _zone)| address);
-    let short = |group: &str| u16::from_str_radix(group, 16).map_or_else(|_| group.to_owned(), |n| format!("{n:x}"));
-    let address: Ipv6Addr = text.split(':').map(short).collect::<Vec<_>>().join(":").parse().ok()?;
-    address.to_ipv4_mapped().is_none().then_some(address)
+    ipv6(text).filter(|address| address.to_ipv4_mapped().is_none())
 }
 
 #[cfg(test)]
@@ -148,7 +177,24 @@ mod tests {
             assert_eq!(HostRange::from_cidr(text), Err(CidrError::PrefixLength(32)), "{text}");
         }
         assert_eq!(HostRange::from_cidr("2001:db8::/129"), Err(CidrError::PrefixLength(128)));
-        assert_eq!([matched("::1"), matched("localhost")], [None, None]);
+    }
+
+    #[test]
+    fn a_single_address_matches_in_any_spelling() {
+        for (client, hosts) in [
+            ("2001:db8::7", &["2001:db8::7", "2001:DB8:0:0:0:0:0:7", "2001:db8:0::00007", "2001:db8::0.0.0.7"][..]),
+            ("10.0.0.1", &["010.0.0.1", "10.0.0.00001", "::ffff:10.0.0.1", "::FFFF:a00:1", "::ffff:010.0.0.1%2"]),
+            ("fe80::1", &["fe80::1", "fe80::1%eth0", "fe80:0:0:0:0:0:0:1%2"]),
+        ] {
+            let spelling = host_address(client.parse().unwrap());
+            assert_eq!((matched(&spelling).unwrap().matches('1').count(), respelled(&spelling)), (1, None));
+            for host in hosts {
+                assert_eq!((matched(host), respelled(host)), (matched(&spelling), Some(spelling.clone())), "{host}");
+            }
+        }
+        for host in ["localhost", "", "[::1]", "::1%", "::1%a b", "::+1", "10.0.0.1%2", "10.1", "10.0.0.256", " ::1"] {
+            assert_eq!((matched(host), respelled(host)), (None, None), "{host}");
+        }
     }
 
     #[test]

@@ -46,7 +46,7 @@ impl Numbers {
 }
 
 fn acl(numbers: &mut Numbers, id: u8) -> AccessControlEntryRecord {
-    let hosts = [&ADDRESSES[..], &RANGES, &["*", "*", "*", "*", "::1", "localhost"]].concat();
+    let hosts = [&ADDRESSES[..], &RANGES, &["*", "*", "*", "*", "[::1]", "localhost"]].concat();
     let operations: [i8; 8] = [2, 3, 4, 7, 8, 10, 11, 12];
     AccessControlEntryRecord {
         id: Uuid([id + 1; 16]),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::acl::{AclBinding, CLUSTER_NAME, Operation, ResourceType};
 use ottla_env::diagnostic::Diagnostic;
+use ottla_metadata::acl_hosts::HostRange;
 use ottla_metadata::acl_ruling::{Action, Ruling};
 use ottla_metadata::config::extensions::DELETE_PROTECTION;
 use ottla_metadata::config::topic;
@@ -218,7 +219,9 @@ fn lockout(steps: &[Step], state: &State) -> Option<String> {
     let is_on_cluster = |acl: &AclBinding| acl.resource_type == ResourceType::Cluster.code();
     let mut acls = BTreeSet::from_iter(state.acls.iter().flatten().filter(|acl| is_on_cluster(acl)));
     let may_manage = |acls: &BTreeSet<&AclBinding>, principal: &str| {
-        let addresses = BTreeSet::from_iter(acls.iter().map(|acl| acl.host.parse().ok()).chain([None]));
+        let addresses = BTreeSet::from_iter(
+            acls.iter().map(|acl| HostRange::of_acl(&acl.host).map(HostRange::address)).chain([None]),
+        );
         let may = |address, operation| {
             let action = Action { principal, address, operation, kind: ResourceType::Cluster, name: CLUSTER_NAME };
             match Ruling::of(acls.iter().copied(), &action) {

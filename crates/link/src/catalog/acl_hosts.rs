@@ -4,7 +4,7 @@
 //! address range, and rejects it if it is not one.
 
 use ottla_client::{Admin, Error};
-use ottla_metadata::acl_hosts::HostRange;
+use ottla_metadata::acl_hosts::{HostRange, respelled};
 use ottla_metadata::features::{CIDR_ACLS_SINCE, METADATA_VERSION};
 use ottla_protocol::acl::AclBinding;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
@@ -65,6 +65,10 @@ impl AclHosts {
                 Some(format!("\"{acl}\" is copied with the host {NO_HOST}, which matches no client: {reason}"))
             }
             Some(reason) => Some(format!("\"{acl}\" is not copied: {reason}")),
+            None if !is_denial(acl) && respelled(&acl.host).is_some() => Some(format!(
+                "\"{acl}\" allows that address here; delete it if it had no effect in the source, because Kafka 4.4.0 \
+                 and Ottla 0.5 do not match this spelling"
+            )),
             None => (self.supports_ranges.is_none() && is_range_grant(acl)).then(|| {
                 format!(
                     "\"{acl}\" allows an address range here; delete it if the source's metadata.version was below \
