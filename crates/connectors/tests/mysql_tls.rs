@@ -20,7 +20,7 @@ fn verify_ca_checks_the_chain_but_not_the_name() {
             ("verify_ca", Some(&own), None),
             ("verify_ca", Some(&foreign), Some("BadSignature")),
             ("verify_ca", None, Some("UnknownIssuer")),
-            ("verify_identity", Some(&own), Some("not valid for name")),
+            ("verify_identity", Some(&own), Some("is not valid for localhost")),
         ] {
             let mut config = Config(server.debezium().map(|(name, value)| (name.to_owned(), value)).into());
             let properties = [("database.ssl.mode", mode), ("topic.prefix", "shop"), ("database.server.id", "9")];

@@ -144,20 +144,6 @@ fn a_rejection_names_the_subject_and_the_remedy() {
 }
 
 #[test]
-fn a_driver_gets_only_authorities_or_a_single_self_signed_certificate() {
-    let pem = |chain: &str| certificates::chain(chain)["trusted"].as_str().unwrap().to_owned();
-    let select = |files: &[&str]| ottla_security::ssl::anchors::select(files.concat().as_bytes());
-    let [authority, old_root, own, other, issued] = ["ca", "v1", "notca", "notca", "notca trusted < ca"].map(pem);
-    assert_eq!(select(&[&authority, &old_root]).unwrap().len(), 2);
-    assert_eq!(select(&[&own, &own]).unwrap().len(), 1);
-    assert_eq!(select(&[&issued, &authority]).unwrap(), select(&[&authority]).unwrap());
-    assert!(select(&[&issued]).unwrap_err().contains("no authority"));
-    for second in [&other, &authority] {
-        assert!(select(&[&own, second]).unwrap_err().contains("is not an authority"));
-    }
-}
-
-#[test]
 #[ignore = "deep: runs Apache Kafka's classes in a JVM"]
 fn the_recorded_answers_are_those_of_kafka() {
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());

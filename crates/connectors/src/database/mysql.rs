@@ -1,6 +1,9 @@
 //! Connections to MySQL and MariaDB, which the JDBC connectors and change data capture share.
 
+mod relay;
+
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
@@ -8,7 +11,9 @@ use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder
 use ottla_connect_api::ClassifiedError;
 use ottla_env::diagnostic::Severity;
 use ottla_env::{fs, time};
-use ottla_security::ssl::anchors;
+use ottla_security::ssl::SslConfig;
+use ottla_security::ssl::config::StoreConfig;
+use ottla_security::{Secret, TlsClientConfig};
 
 /// The port of both.
 pub(crate) const PORT: u16 = 3306;
@@ -28,10 +33,6 @@ const RETRIABLE: [u16; 20] = [
     1021, 1040, 1047, 1053, 1158, 1159, 1160, 1161, 1203, 1205, 1213, 1290, 1317, 1412, 1792, 1836, 1927, 3032, 3100,
     3101,
 ];
-/// The driver obeys `skip_domain_validation` only if the text of the TLS error contains `NotValidForName`, which rustls
-/// no longer prints. Only the error for a wrong name quotes the expected name, and rustls checks the name after the
-/// chain. Expecting this name therefore skips the name check and no other.
-const ANY_HOST: &str = "NotValidForName.invalid";
 
 /// How much TLS a connection has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -71,7 +72,7 @@ pub(crate) struct Login {
     /// The database in which names without one are looked up.
     pub(crate) database: Option<String>,
     pub(crate) ssl_mode: SslMode,
-    /// A PEM file with the certificates that are trusted instead of the well-known ones.
+    /// A PEM file with the certificates that are trusted instead of those of the system.
     pub(crate) trusted: Option<String>,
     /// A PEM file with the client's certificate and its private key.
     pub(crate) identity: Option<String>,
@@ -101,10 +102,6 @@ impl Login {
             .stmt_cache_size(MAX_PREPARED)
             .max_allowed_packet(self.max_packet)
             .connect_attribute("program_name", "ottla");
-        let encrypted = match self.ssl_mode {
-            SslMode::Disabled => return open(options).await,
-            _ => options.clone().ssl_opts(self.ssl()?),
-        };
         if self.ignores_host() {
             ottla_connect_api::warnings::diagnostics().report("host_name_unchecked", host, |diagnostic| {
                 diagnostic
@@ -113,16 +110,21 @@ impl Login {
                     .with_remedy("use verify_identity, unless the truststore's authority signs only for this server")
             });
         }
-        match open(encrypted).await {
-            Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if self.ssl_mode == SslMode::Preferred => {
-                open(options).await
+        match self.ssl_mode {
+            SslMode::Disabled => open(Conn::new(options)).await,
+            SslMode::Preferred | SslMode::Required => {
+                match open(Conn::new(options.clone().ssl_opts(self.unverified_tls()?))).await {
+                    Err(Error::Driver(DriverError::NoClientSslFlagFromServer))
+                        if self.ssl_mode == SslMode::Preferred =>
+                    {
+                        open(Conn::new(options)).await
+                    }
+                    outcome => outcome,
+                }
             }
-            // The first attempt sends the real host name, by which a proxy may route the connection.
-            Err(Error::Io(IoError::Io(error))) if error.kind() == ErrorKind::InvalidData && self.ignores_host() => {
-                let ssl = self.ssl()?.with_danger_skip_domain_validation(true);
-                Box::pin(open(options.ssl_opts(ssl.with_danger_tls_hostname_override(Some(ANY_HOST))))).await
+            SslMode::VerifyCa | SslMode::VerifyIdentity => {
+                open(Box::pin(relay::connect(options, host, port, self.verifying_tls()?))).await
             }
-            outcome => outcome,
         }
     }
 
@@ -131,20 +133,27 @@ impl Login {
         self.ssl_mode == SslMode::VerifyCa && self.trusted.is_some()
     }
 
-    fn ssl(&self) -> io::Result<SslOpts> {
+    fn unverified_tls(&self) -> io::Result<SslOpts> {
         let identity = self.identity.as_deref().map(pem).transpose()?;
-        let checks = matches!(self.ssl_mode, SslMode::VerifyCa | SslMode::VerifyIdentity);
-        let trusted = match self.trusted.as_deref() {
-            Some(path) if checks => anchors::select(&pem(path)?)
-                .map_err(|cause| io::Error::new(ErrorKind::InvalidInput, format!("truststore {path}: {cause}")))?,
-            Some(path) => vec![pem(path)?],
-            None => Vec::new(),
-        };
         Ok(SslOpts::default()
-            .with_disable_built_in_roots(self.trusted.is_some())
-            .with_root_certs(trusted.into_iter().map(Into::into).collect())
             .with_client_identity(identity.map(|pem| ClientIdentity::new(pem.clone().into(), pem.into())))
-            .with_danger_accept_invalid_certs(!checks))
+            .with_danger_accept_invalid_certs(true))
+    }
+
+    fn verifying_tls(&self) -> io::Result<Arc<TlsClientConfig>> {
+        // Text between the blocks can have any encoding, and must not look like the start of a binary store.
+        let text = |path| pem(path).map(|pem| Secret::from(format!("\n{}", String::from_utf8_lossy(&pem))));
+        let trusted = self.trusted.as_deref().map(text).transpose()?;
+        let config = SslConfig {
+            key: self.identity.as_deref().map(text).transpose()?,
+            trust_store: StoreConfig { certificates: trusted, ..StoreConfig::default() },
+            checks_host: !self.ignores_host(),
+            ..SslConfig::default()
+        };
+        config.client().map_err(|cause| {
+            let files: String = self.trusted.iter().chain(&self.identity).map(|path| format!(" {path}")).collect();
+            io::Error::new(ErrorKind::InvalidInput, format!("cannot use the certificates{files}: {cause}"))
+        })
     }
 }
 
@@ -165,9 +174,9 @@ fn pem(path: &str) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-async fn open(options: OptsBuilder) -> Result<Conn, Error> {
+async fn open(connect: impl Future<Output = Result<Conn, Error>>) -> Result<Conn, Error> {
     let connected = async {
-        let mut connection = Conn::new(options).await?;
+        let mut connection = connect.await?;
         connection.query_drop(SESSION).await?;
         Ok(connection)
     };

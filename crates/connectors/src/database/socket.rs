@@ -125,7 +125,7 @@ pub(crate) fn carried(transport: Transport) -> (DuplexStream, impl Future<Output
     let (own, mut other) = duplex(PIECE);
     let work = async move {
         if let Err(error) = carry(&transport, &mut other, None).await {
-            tracing::debug!(%error, "PostgreSQL connection closed");
+            tracing::debug!(%error, "database connection closed");
         }
     };
     (own, work)
