@@ -10,6 +10,7 @@ use ottla_env::log_limit::LogLimit;
 use ottla_env::net::TcpStream;
 use ottla_env::{task, time};
 use ottla_security::ssl::expiry::Expiries;
+use ottla_security::ssl::renewal::{LoadedStores, Verifiers};
 use ottla_security::ssl::{PrincipalMapper, SslConfig, SslError};
 use ottla_security::{TlsServerConfig, Transport};
 use parking_lot::Mutex;
@@ -27,6 +28,8 @@ pub(crate) struct Tls {
     ssl: SslConfig,
     /// Of the files that `current` was read from.
     fingerprint: Mutex<[u8; 32]>,
+    /// The content of those files.
+    stores: Mutex<LoadedStores>,
     /// The names of users in their certificates.
     rules: PrincipalMapper,
     current: Mutex<Arc<TlsServerConfig>>,
@@ -63,8 +66,9 @@ impl Tls {
             tracing::warn!(unsupported, "ignoring unsupported TLS versions and cipher suites");
         }
         let fingerprint = Mutex::new(ssl.fingerprint());
-        let current = Mutex::new(read(&ssl)?);
-        Ok(Self { expiries: Mutex::new(expiries(&ssl)), ssl, fingerprint, rules, current })
+        let stores = LoadedStores::read(&ssl)?;
+        let (current, expiries) = (Mutex::new(read(stores.config())?), Mutex::new(expiries(stores.config())));
+        Ok(Self { ssl, fingerprint, stores: Mutex::new(stores), rules, current, expiries })
     }
 
     /// Does the handshake with a client.
@@ -107,8 +111,12 @@ impl Tls {
         if fingerprint == *self.fingerprint.lock() {
             return Ok(());
         }
-        *self.current.lock() = read(&self.ssl)?;
-        *self.expiries.lock() = expiries(&self.ssl);
+        let stores = LoadedStores::read(&self.ssl)?;
+        (stores.check_replaces(&self.stores.lock(), &Verifiers::Clients))
+            .map_err(|cause| SslError::Invalid { property: "ssl.keystore.location", cause })?;
+        *self.current.lock() = read(stores.config())?;
+        *self.expiries.lock() = expiries(stores.config());
+        *self.stores.lock() = stores;
         *self.fingerprint.lock() = fingerprint;
         tracing::info!("reloaded the HTTP server's keystore for new connections");
         Ok(())

@@ -5,12 +5,16 @@ pub mod anchors;
 pub mod config;
 #[doc(hidden)]
 pub mod expiry;
+#[doc(hidden)]
+pub mod kafka_keys;
 mod name_constraints;
 mod path;
 pub mod principal;
 pub(crate) mod rejection;
 #[doc(hidden)]
 pub mod reloadable;
+#[doc(hidden)]
+pub mod renewal;
 mod restrictions;
 mod trust;
 

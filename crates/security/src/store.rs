@@ -65,3 +65,9 @@ pub(crate) fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&s
     };
     Ok(entries?)
 }
+
+/// The labels of the private keys in a PEM store; empty for other formats.
+pub(crate) fn pem_key_labels(bytes: &[u8]) -> Vec<String> {
+    let blocks = std::str::from_utf8(bytes).ok().and_then(|text| pem::blocks(text).ok()).unwrap_or_default();
+    blocks.into_iter().map(|(label, _)| label.to_owned()).filter(|label| label.ends_with("PRIVATE KEY")).collect()
+}

@@ -24,6 +24,7 @@ use ottla_security::sasl::kerberos::InvalidLogin;
 use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::principal::InvalidRule;
 use ottla_security::ssl::reloadable::ClientStores;
+use ottla_security::ssl::renewal::Verifiers;
 use ottla_security::ssl::{SslConfig, SslError};
 use ottla_security::{ClientSecurity, TlsClientConfig};
 use parking_lot::Mutex;
@@ -122,7 +123,9 @@ impl NodeSecurity {
         let mut security = Self { tokens: TokenCredentials::read(&config.settings), ..Self::default() };
         let mut empty = State::default();
         for listener in &config.listeners {
-            empty.listeners.insert(listener.name.clone(), Incoming::new(listener.protocol));
+            empty
+                .listeners
+                .insert(listener.name.clone(), Incoming::new(listener.protocol, verifiers(config, &listener.name)));
             if has_ssl(listener.protocol) {
                 security.within.insert(listener.name.clone(), Mutex::default());
                 tls::warn_of_differences(&config.settings, &listener.name, has_sasl(listener.protocol));
@@ -130,7 +133,7 @@ impl NodeSecurity {
         }
         let mut connect = |listener: &str, protocol, mechanism| {
             (protocol != SecurityProtocol::Plaintext).then(|| {
-                empty.clients.push(Outgoing::new(listener, protocol, mechanism));
+                empty.clients.push(Outgoing::new(listener, protocol, verifiers(config, listener), mechanism));
                 Arc::new(ClientSecurity::default())
             })
         };
@@ -186,7 +189,7 @@ impl NodeSecurity {
     }
 
     /// Whether the changed settings of this node are usable: the stores can be read, the certificates have the same
-    /// names, and the login modules have users.
+    /// names and would be accepted, and the login modules have users.
     ///
     /// # Errors
     /// A sentence for the operator.
@@ -232,8 +235,9 @@ impl NodeSecurity {
             if let Some((tls, within)) = new.tls.replacement(&old.tls).zip(self.within.get(name)) {
                 let (has_sasl, stores) = (has_sasl(new.protocol), within.lock().stores.clone());
                 let is_usable = has_sasl || !tls.requires_certificates();
-                // If the files have changed again, the next reload replaces this configuration.
-                if let Ok(config) = is_usable.then(|| tls.config.reload_client_within(has_sasl, &stores)).transpose() {
+                if let Ok(config) =
+                    is_usable.then(|| tls.stores.config().reload_client_within(has_sasl, &stores)).transpose()
+                {
                     within.lock().config = config;
                 }
             }
@@ -336,6 +340,16 @@ impl NodeSecurity {
             let security = Arc::clone(&self);
             task::blocking("certificates", move || security.update(Phase::Running, EffectiveConfig::clone)).await;
         }
+    }
+}
+
+/// Who verifies the certificate of a listener, and that of the connections through it.
+fn verifiers(config: &BrokerConfig, listener: &str) -> Verifiers {
+    let mut of_nodes = config.controller_listener_names.first().into_iter().chain([&config.inter_broker_listener_name]);
+    match config.listeners.iter().find(|own| own.name == listener) {
+        Some(own) if of_nodes.any(|name| name == listener) => Verifiers::Nodes { host: own.advertised.host.clone() },
+        Some(_) => Verifiers::Clients,
+        None => Verifiers::Controllers,
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use ottla_metadata::config::effective::EffectiveConfig;
 use ottla_metadata::config::listeners::SecurityProtocol;
+use ottla_security::ssl::renewal::Verifiers;
 use ottla_security::{LoginSource, Secret};
 
 use super::listener_security::{ListenerSasl, ListenerSecurity};
@@ -29,6 +30,7 @@ pub(super) struct State {
 #[derive(Debug)]
 pub(super) struct Incoming {
     pub(super) protocol: SecurityProtocol,
+    verifiers: Verifiers,
     /// Has a value if the listener has settings. Without TLS and SASL, nothing else would close it.
     pub(super) settings: Reloading<(), ()>,
     pub(super) tls: Reloading<TlsInputs, ServerTls>,
@@ -40,6 +42,7 @@ pub(super) struct Incoming {
 pub(super) struct Outgoing {
     pub(super) listener: String,
     pub(super) protocol: SecurityProtocol,
+    verifiers: Verifiers,
     /// The property that names the SASL mechanism.
     pub(super) mechanism: &'static str,
     pub(super) tls: Reloading<TlsInputs, ClientTls>,
@@ -80,7 +83,14 @@ impl State {
             Some((&new.listener, new.tls.refusal(&old.tls).or(new.login.refusal(&old.login)).or(locked_out)?))
         });
         let refusal = incoming.or(outgoing).map(|(listener, cause)| format!("listener {listener}: {cause}"));
-        refusal.or_else(|| self.unreadable_truststore(before))
+        refusal.or_else(|| self.unreadable_truststore(before)).or_else(|| self.conflict_with_other_nodes(before))
+    }
+
+    fn conflict_with_other_nodes(&self, before: &Self) -> Option<String> {
+        self.clients.iter().zip(&before.clients).find_map(|(new, old)| {
+            let cause = new.tls.value.as_ref()?.conflict_with(old.tls.value.as_ref()?, &new.verifiers)?;
+            Some(format!("listener {}: {cause}", new.listener))
+        })
     }
 
     /// A listener without client authentication does not read its truststore, but a later change would need it.
@@ -101,20 +111,27 @@ impl State {
 }
 
 impl Incoming {
-    pub(super) fn new(protocol: SecurityProtocol) -> Self {
-        Self { protocol, settings: Reloading::default(), tls: Reloading::default(), sasl: Reloading::default() }
+    pub(super) fn new(protocol: SecurityProtocol, verifiers: Verifiers) -> Self {
+        Self {
+            protocol,
+            verifiers,
+            settings: Reloading::default(),
+            tls: Reloading::default(),
+            sasl: Reloading::default(),
+        }
     }
 
     fn next(&self, name: &str, config: &EffectiveConfig, phase: Phase) -> Self {
-        let (mut next, settings) = (Self::new(self.protocol), config.of_listener(name).map_err(str::to_owned));
+        let (mut next, settings) =
+            (Self::new(self.protocol, self.verifiers.clone()), config.of_listener(name).map_err(str::to_owned));
         if self.protocol == SecurityProtocol::Plaintext {
             next.settings = self.settings.next(settings.clone().map(drop), phase, |(), _| Ok(((), None)));
         }
         if has_ssl(self.protocol) {
             let inputs = settings.clone().map(|settings| TlsInputs::read(settings, name));
-            next.tls = self
-                .tls
-                .next(inputs, phase, |inputs, in_use| ServerTls::accepting(name, inputs, config.file(), in_use));
+            next.tls = self.tls.next(inputs, phase, |inputs, in_use| {
+                ServerTls::accepting(name, &self.verifiers, inputs, config.file(), in_use)
+            });
         }
         if has_sasl(self.protocol) {
             let inputs = settings.clone().map(|settings| ListenerSasl::inputs(settings, name));
@@ -143,10 +160,16 @@ impl Incoming {
 }
 
 impl Outgoing {
-    pub(super) fn new(listener: &str, protocol: SecurityProtocol, mechanism: &'static str) -> Self {
+    pub(super) fn new(
+        listener: &str,
+        protocol: SecurityProtocol,
+        verifiers: Verifiers,
+        mechanism: &'static str,
+    ) -> Self {
         Self {
             listener: listener.to_owned(),
             protocol,
+            verifiers,
             mechanism,
             tls: Reloading::default(),
             login: Reloading::default(),
@@ -155,13 +178,13 @@ impl Outgoing {
 
     fn next(&self, config: &EffectiveConfig, phase: Phase) -> Self {
         let name = &self.listener;
-        let mut next = Self::new(name, self.protocol, self.mechanism);
+        let mut next = Self::new(name, self.protocol, self.verifiers.clone(), self.mechanism);
         let settings = config.of_connections(name).map_err(str::to_owned);
         if has_ssl(self.protocol) {
             let inputs = settings.clone().map(|settings| TlsInputs::read(settings, name));
-            next.tls = self
-                .tls
-                .next(inputs, phase, |inputs, in_use| ClientTls::connecting(name, inputs, config.file(), in_use));
+            next.tls = self.tls.next(inputs, phase, |inputs, in_use| {
+                ClientTls::connecting(name, &self.verifiers, inputs, config.file(), in_use)
+            });
         }
         if has_sasl(self.protocol) {
             let inputs = settings.map(|settings| ListenerSasl::inputs(settings, name));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ottla_metadata::config::Settings;
 use ottla_metadata::config::of_listener::OfListener;
 use ottla_security::ssl::expiry::Expiries;
+use ottla_security::ssl::renewal::{LoadedStores, Verifiers};
 use ottla_security::ssl::{CertificateNames, ClientAuth, PrincipalMapper, SslConfig};
 use ottla_security::{TlsClientConfig, TlsServerConfig};
 
@@ -38,7 +39,10 @@ pub fn ssl_config(settings: &Settings, listener: &str) -> SslConfig {
 pub(super) struct Tls<C> {
     pub(super) side: C,
     pub(super) config: SslConfig,
+    /// The content of the stores in `config`, whose files may have changed since.
+    pub(super) stores: LoadedStores,
     pub(super) expiries: Arc<Expiries>,
+    names: Option<CertificateNames>,
     /// Whether the keystore of the properties file has replaced an unusable one.
     has_file_keystore: bool,
 }
@@ -48,7 +52,6 @@ pub(super) struct Tls<C> {
 pub(super) struct Accepting {
     pub(super) server: Arc<TlsServerConfig>,
     pub(super) mapper: PrincipalMapper,
-    names: Option<CertificateNames>,
 }
 
 pub(super) type ServerTls = Tls<Accepting>;
@@ -59,54 +62,70 @@ impl<C> Tls<C> {
     /// unusable one: it identifies this node, but does not decide whom the node trusts.
     fn build(
         listener: &str,
+        verifiers: &Verifiers,
         inputs: &TlsInputs,
         file: &Settings,
         in_use: Option<&Self>,
         build: impl Fn(&SslConfig) -> Result<C, Cause>,
     ) -> Result<Built<Self>, String> {
-        let complete = |config: SslConfig, has_file_keystore| {
-            let side = build(&config).map_err(|cause| cause.to_string())?;
-            Ok(Self { side, expiries: Expiries::register(listener, config.expiries().0), config, has_file_keystore })
+        let SslConfig { key_store, key, key_password, .. } = ssl_config(file, listener);
+        let of_file = SslConfig { key_store, key, key_password, ..inputs.config.clone() };
+        let complete = |config: &SslConfig, has_file_keystore| {
+            let stores = LoadedStores::read(config).map_err(|cause| cause.to_string())?;
+            let side = build(stores.config()).map_err(|cause| cause.to_string())?;
+            let at_startup = || LoadedStores::read(Some(&of_file).filter(|of_file| *of_file != config)?).ok();
+            if let Some(current) = in_use.map(|tls| tls.stores.clone()).or_else(at_startup) {
+                stores.check_replaces(&current, verifiers)?;
+            }
+            let names = stores.config().certificate_names().map_err(|cause| cause.to_string())?;
+            let old = in_use.filter(|old| !old.has_file_keystore).and_then(|old| old.names.as_ref());
+            if let Some((old, new)) = old.zip(names.as_ref()) {
+                check_names(old, new, &file.of_listener(listener))?;
+            }
+            let expiries = Expiries::register(listener, stores.config().expiries().0);
+            Ok(Self { side, config: config.clone(), stores, expiries, names, has_file_keystore })
         };
-        let cause: String = match complete(inputs.config.clone(), false) {
+        let cause: String = match complete(&inputs.config, false) {
             Ok(tls) => return Ok((tls, None)),
             Err(cause) if in_use.is_some_and(|tls| !tls.has_file_keystore) => return Err(cause),
             Err(cause) => cause,
         };
-        let SslConfig { key_store, key, key_password, .. } = ssl_config(file, listener);
-        let tls = complete(SslConfig { key_store, key, key_password, ..inputs.config.clone() }, true)?;
-        Ok((tls, Some(cause)))
+        Ok((complete(&of_file, true)?, Some(cause)))
+    }
+
+    /// Why other nodes could not work with this one after its properties have changed from those of `old`. Properties
+    /// change on one node at a time, so the others are assumed to have the old stores.
+    pub(super) fn conflict_with(&self, old: &Self, verifiers: &Verifiers) -> Option<String> {
+        let is_changed = self.config != old.config && !old.has_file_keystore;
+        let cause = is_changed.then(|| self.stores.check_coexists(&old.stores, verifiers).err())??;
+        Some(format!("{cause}. Change the truststores of all nodes and their keystores in separate steps"))
     }
 }
 
 impl ClientTls {
     pub(super) fn connecting(
         listener: &str,
+        verifiers: &Verifiers,
         inputs: &TlsInputs,
         file: &Settings,
         in_use: Option<&Self>,
     ) -> Result<Built<Self>, String> {
-        Self::build(listener, inputs, file, in_use, |config| Ok(config.client()?))
+        Self::build(listener, verifiers, inputs, file, in_use, |config| Ok(config.client()?))
     }
 }
 
 impl ServerTls {
     pub(super) fn accepting(
         listener: &str,
+        verifiers: &Verifiers,
         inputs: &TlsInputs,
         file: &Settings,
         in_use: Option<&Self>,
     ) -> Result<Built<Self>, String> {
-        let of_file = file.of_listener(listener);
-        let (tls, failure) = Self::build(listener, inputs, file, in_use, |config| {
-            let mapper = PrincipalMapper::parse(of_file.get("ssl.principal.mapping.rules").unwrap_or_default())?;
-            Ok(Accepting { server: config.server()?, mapper, names: config.certificate_names()? })
-        })?;
-        let old = in_use.filter(|old| !old.has_file_keystore).and_then(|old| old.side.names.as_ref());
-        if let Some((old, new)) = old.zip(tls.side.names.as_ref()) {
-            check_names(old, new, &of_file)?;
-        }
-        Ok((tls, failure))
+        let rules = file.of_listener(listener).get("ssl.principal.mapping.rules").unwrap_or_default();
+        Self::build(listener, verifiers, inputs, file, in_use, |config| {
+            Ok(Accepting { mapper: PrincipalMapper::parse(rules)?, server: config.server()? })
+        })
     }
 
     pub(super) fn requires_certificates(&self) -> bool {

@@ -188,6 +188,27 @@ fn a_failed_reload_is_repeated_without_another_change_of_the_files() {
 }
 
 #[test]
+fn a_certificate_outside_its_validity_period_does_not_replace_the_one_in_use() {
+    Runtime::new(2).unwrap().block_on(async {
+        let authority = Authority::new();
+        let key_store = authority.issue("127.0.0.1");
+        let sockets = sockets(&[("listeners", "https://127.0.0.1:0"), ("ssl.keystore.location", &key_store)]).await;
+        let tls = sockets.tls.clone().unwrap();
+        let server = HttpServer::start("https test", sockets, Arc::new(Echo)).await.unwrap();
+        for (from, to, cause) in [(2000, 2001, "expired"), (4000, 4001, "is not valid before")] {
+            let (key, mut params) =
+                (KeyPair::generate().unwrap(), CertificateParams::new(["127.0.0.1".into()]).unwrap());
+            [params.not_before, params.not_after] = [from, to].map(|year| rcgen::date_time_ymd(year, 1, 1));
+            let certificate = params.signed_by(&key, &authority.issuer).unwrap();
+            fs::write_atomically(&key_store, key.serialize_pem() + &certificate.pem()).unwrap();
+            assert!(tls.reload_if_changed().unwrap_err().to_string().contains(cause));
+            assert_eq!(echo(&authority.client(server.address(), None)).await.unwrap().0, 200);
+        }
+        server.stop().await;
+    });
+}
+
+#[test]
 fn a_server_without_a_key_store_does_not_start() {
     Runtime::new(1).unwrap().block_on(async {
         let mut config = HttpConfig::new(0);

@@ -381,7 +381,7 @@ impl SslConfig {
         Ok(versions)
     }
 
-    fn provider(&self) -> Result<CryptoProvider, SslError> {
+    pub(super) fn provider(&self) -> Result<CryptoProvider, SslError> {
         let mut provider = provider::default_provider();
         if !self.cipher_suites.is_empty() {
             provider.cipher_suites.retain(|suite| {
@@ -403,11 +403,7 @@ impl SslConfig {
     #[doc(hidden)]
     pub fn pem_properties(&self) -> Result<Vec<(&'static str, Secret)>, SslError> {
         let mut properties = Vec::new();
-        if self.has_trust_store() {
-            let trust = self.trust(&self.provider()?)?;
-            let trusted: Vec<_> = trust.certificates().map(|entry| entry.as_raw()).collect();
-            properties.push(("ssl.truststore.certificates", pem("CERTIFICATE", &trusted)));
-        }
+        properties.extend(self.trusted_as_pem()?.map(|trusted| ("ssl.truststore.certificates", trusted)));
         if let Some((entry, _)) = self.key_entry()? {
             // The reader detects the encoding of a key from its content, not from the label.
             properties.push(("ssl.keystore.key", pem("PRIVATE KEY", &[entry.key])));
@@ -416,8 +412,29 @@ impl SslConfig {
         Ok(properties)
     }
 
+    /// The same configuration with the current content of its stores. An unreadable truststore keeps its location.
+    pub(super) fn with_store_contents(&self) -> Result<Self, SslError> {
+        let inline = |pem| StoreConfig { certificates: Some(pem), ..StoreConfig::default() };
+        let mut loaded = self.clone();
+        if let Ok(Some(trusted)) = self.trusted_as_pem() {
+            loaded.trust_store = inline(trusted);
+        }
+        if let Some((entry, property)) = self.key_entry()? {
+            certify(entry.clone(), property)?;
+            loaded.key_store = inline(pem("CERTIFICATE", &entry.chain));
+            (loaded.key, loaded.key_password) = (Some(pem("PRIVATE KEY", &[entry.key])), None);
+        }
+        Ok(loaded)
+    }
+
+    /// `None` if no truststore is set.
+    fn trusted_as_pem(&self) -> Result<Option<Secret>, SslError> {
+        let trust = self.has_trust_store().then(|| self.trust(&self.provider()?)).transpose()?;
+        Ok(trust.map(|trust| pem("CERTIFICATE", &Vec::from_iter(trust.certificates().map(|entry| entry.as_raw())))))
+    }
+
     /// The first entry of the keystore, and the property that provides it; `None` if no keystore is set.
-    fn key_entry(&self) -> Result<Option<(KeyEntry, &'static str)>, SslError> {
+    pub(super) fn key_entry(&self) -> Result<Option<(KeyEntry, &'static str)>, SslError> {
         let key_password = self.key_password.as_ref().map(Secret::reveal);
         let (entries, property) = match (&self.key, &self.key_store.location) {
             (Some(key), _) => {
@@ -441,22 +458,11 @@ impl SslConfig {
     }
 
     /// The private key with its chain; `None` if no key store is set.
-    fn certified_key(&self) -> Result<Option<CertifiedKey>, SslError> {
-        let Some((entry, property)) = self.key_entry()? else { return Ok(None) };
-        let key = PrivateKeyDer::try_from(entry.key).map_err(|error| invalid(property, error))?;
-        let key = provider::sign::any_supported_type(&key).map_err(|error| invalid(property, error))?;
-        let chain: Vec<CertificateDer<'static>> = entry.chain.into_iter().map(CertificateDer::from).collect();
-        let of_certificate =
-            chain.first().and_then(|own| Certificate::parse(own)).map(|own| own.subject_pki.raw.to_vec());
-        if let Some(of_key) = key.public_key()
-            && of_certificate.as_deref() != Some(of_key.as_ref())
-        {
-            return Err(invalid(property, "the first certificate does not match the private key"));
-        }
-        Ok(Some(CertifiedKey::new(chain, key)))
+    pub(super) fn certified_key(&self) -> Result<Option<CertifiedKey>, SslError> {
+        self.key_entry()?.map(|(entry, property)| certify(entry, property)).transpose()
     }
 
-    fn trust(&self, provider: &CryptoProvider) -> Result<Trust, SslError> {
+    pub(super) fn trust(&self, provider: &CryptoProvider) -> Result<Trust, SslError> {
         let property = if self.trust_store.certificates.is_some() {
             "ssl.truststore.certificates"
         } else {
@@ -509,6 +515,19 @@ impl StoreConfig {
         };
         Self { location: Some(of_system.to_owned()), ..Self::default() }.read(property, None)
     }
+}
+
+fn certify(entry: KeyEntry, property: &'static str) -> Result<CertifiedKey, SslError> {
+    let key = PrivateKeyDer::try_from(entry.key).map_err(|error| invalid(property, error))?;
+    let key = provider::sign::any_supported_type(&key).map_err(|error| invalid(property, error))?;
+    let chain: Vec<CertificateDer<'static>> = entry.chain.into_iter().map(CertificateDer::from).collect();
+    let of_certificate = chain.first().and_then(|own| Certificate::parse(own)).map(|own| own.subject_pki.raw.to_vec());
+    if let Some(of_key) = key.public_key()
+        && of_certificate.as_deref() != Some(of_key.as_ref())
+    {
+        return Err(invalid(property, "the first certificate does not match the private key"));
+    }
+    Ok(CertifiedKey::new(chain, key))
 }
 
 fn pem(label: &str, blocks: &[impl AsRef<[u8]>]) -> Secret {

@@ -1,7 +1,7 @@
 //! [`Rejection`]: why the certificate of a peer is rejected, and what an operator can do about it.
 
 use std::cell::Cell;
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::io;
 
 use rustls::{CertificateError, Error};
@@ -42,6 +42,12 @@ impl Rejection {
             self.explanation = format!("in the chain of {subject}, {}", self.explanation);
         }
         self
+    }
+}
+
+impl Display for Rejection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.explanation)
     }
 }
 

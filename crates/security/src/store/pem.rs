@@ -34,7 +34,7 @@ pub(super) fn read(text: &str, key_password: Option<&str>) -> Result<Entries, Re
 }
 
 /// Splits a text into blocks: label and decoded bytes.
-fn blocks(mut text: &str) -> Result<Vec<(&str, Vec<u8>)>, Refusal> {
+pub(super) fn blocks(mut text: &str) -> Result<Vec<(&str, Vec<u8>)>, Refusal> {
     let mut found = Vec::new();
     while let Some((_, rest)) = text.split_once(BEGIN) {
         let (label, rest) = rest.split_once(DASHES).ok_or(Refusal::Malformed)?;

@@ -22,6 +22,7 @@ use crate::support::{Node, binary, eventually, ottla, with_node};
 const SSL: &str = "CLIENTS:SSL,CONTROLLER:PLAINTEXT";
 const CLIENT_AUTH: &str = "listener.name.clients.ssl.client.auth";
 const TRUSTSTORE: &str = "listener.name.clients.ssl.truststore.location";
+const CONTROLLER_KEYSTORE: &str = "listener.name.controller.ssl.keystore.location";
 const CONTROLLER_TRUSTSTORE: &str = "listener.name.controller.ssl.truststore.location";
 
 /// A certificate authority and a certificate that it has issued, as PEM files.
@@ -43,6 +44,11 @@ impl Authority {
             ("ssl.truststore.type", "PEM"),
             ("ssl.truststore.location", &self.truststore),
         ]
+    }
+
+    /// The argument of `--add-config` that gives the controller listener both stores.
+    fn on_controller_listener(&self) -> String {
+        format!("{CONTROLLER_TRUSTSTORE}={},{CONTROLLER_KEYSTORE}={}", self.truststore, self.keystore)
     }
 
     /// Changes a property of node 1 through its controller listener, with the certificate of this authority.
@@ -100,12 +106,12 @@ fn a_controller_only_node_applies_a_stored_truststore() {
         let mut server = controller(Program::Ottla(binary()), &old, &[]).await;
         server.start().await.unwrap();
         server.ready().await;
-        let change = format!("{CONTROLLER_TRUSTSTORE}={}", new.truststore);
+        let change = new.on_controller_listener();
         assert!(old.alters(server.address(), &old, &["--add-config", &change]));
-        eventually("the new authority is trusted", async || admits(&server, &new, &old)).await;
-        assert!(!admits(&server, &old, &old));
+        eventually("the new authority is trusted", async || admits(&server, &new, &new)).await;
+        assert!(!admits(&server, &old, &new));
         restart(&mut server).await;
-        assert!(admits(&server, &new, &old) && !admits(&server, &old, &old));
+        assert!(admits(&server, &new, &new) && !admits(&server, &old, &new));
     });
 }
 
@@ -177,6 +183,24 @@ fn a_controller_does_not_replace_kafka_if_it_would_ignore_a_stored_truststore() 
     });
 }
 
+/// Changes through the controller listener are stored without a check.
+#[test]
+fn a_controller_uses_no_stored_keystore_that_other_nodes_would_reject() {
+    let root = tempfile::tempdir().unwrap();
+    let [own, foreign] = ["own", "foreign"].map(|name| Authority::new(&root.path().join(name)));
+    Runtime::new(2).unwrap().block_on(async {
+        let mut server = controller(Program::Ottla(binary()), &own, &[]).await;
+        server.start().await.unwrap();
+        server.ready().await;
+        let change = format!("{CONTROLLER_KEYSTORE}={}", foreign.keystore);
+        assert!(own.alters(server.address(), &own, &["--add-config", &change]));
+        eventually("the keystore is refused", async || server.log().contains("certificates_refused")).await;
+        assert!(connects(server.address(), &own, &own).await);
+        restart(&mut server).await;
+        assert!(connects(server.address(), &own, &own).await);
+    });
+}
+
 /// The truststore of the file would admit the replaced authority until the node has caught up, which it never does
 /// here.
 #[test]
@@ -187,7 +211,7 @@ fn a_controller_uses_its_stored_truststore_before_it_reaches_the_quorum() {
         let mut server = controller(Program::Ottla(binary()), &old, &[]).await;
         server.start().await.unwrap();
         server.ready().await;
-        let change = format!("{CONTROLLER_TRUSTSTORE}={}", new.truststore);
+        let change = new.on_controller_listener();
         assert!(old.alters(server.address(), &old, &["--add-config", &change]));
         server.stop().await.unwrap();
         let voters = format!(
@@ -197,8 +221,8 @@ fn a_controller_uses_its_stored_truststore_before_it_reaches_the_quorum() {
         );
         let mut server = server.with_flags(&["--set", &voters]);
         server.start().await.unwrap();
-        eventually("the new authority is trusted", async || connects(server.address(), &new, &old).await).await;
-        assert!(!connects(server.address(), &old, &old).await);
+        eventually("the new authority is trusted", async || connects(server.address(), &new, &new).await).await;
+        assert!(!connects(server.address(), &old, &new).await);
     });
 }
 

@@ -9,6 +9,7 @@ use ottla_env::task::Runtime;
 use ottla_env::{fs, time};
 use ottla_testkit::process::free_port;
 
+use super::stored_security::connection;
 use crate::support::{Node, eventually, ottla, with_node};
 
 /// The stores that keytool and OpenSSL wrote for the tests of `crates/security`.
@@ -159,7 +160,9 @@ fn a_renewed_certificate_is_served_at_once() {
         let path = |name: &str| dir.join(name).display().to_string();
         (path("node.pem"), path("ca.pem"))
     });
-    let other_name = issue(&new, "other", "127.0.0.1");
+    let other_name = issue(&old, "other", "127.0.0.1");
+    let both = &*root.path().join("both.pem").display().to_string();
+    fs::write_atomically(both, [&old_ca, &new_ca].map(|path| fs::read(path).unwrap()).concat()).unwrap();
     let (old_key, old_ca, new_key, new_ca, other_name) = (&*old_key, &*old_ca, &*new_key, &*new_ca, &*other_name);
     let properties = [("ssl.keystore.location", old_key), ("ssl.truststore.location", old_ca)];
     with_node(&secured(SSL, &properties), |node| async move {
@@ -168,20 +171,64 @@ fn a_renewed_certificate_is_served_at_once() {
         assert!(trusts(old_ca).await && !trusts(new_ca).await);
         let admin =
             Admin::connect(&client(&node, &[("security.protocol", "SSL"), ("ssl.ca.location", old_ca)])).await.unwrap();
-        let set = async |path: &str| {
-            let name = "listener.name.clients.ssl.keystore.location".to_owned();
-            let change = [(name, ConfigChange::Set(path.to_owned()))];
-            admin.alter_configs(&ConfigResource::Broker(Some(1)), &change, false).await
+        let set = async |stores: &[(&str, &str)]| {
+            let change = |(store, path): &(&str, &str)| {
+                (format!("listener.name.clients.ssl.{store}.location"), ConfigChange::Set((*path).to_owned()))
+            };
+            let changes = Vec::from_iter(stores.iter().map(change));
+            admin.alter_configs(&ConfigResource::Broker(Some(1)), &changes, false).await
         };
-        let refused = set("/nowhere.pem").await.unwrap_err().to_string();
-        assert!(refused.contains("cannot read /nowhere.pem"), "{refused}");
-        let refused = set(other_name).await.unwrap_err().to_string();
-        assert!(refused.contains("ssl.allow.dn.changes"), "{refused}");
-        set(new_key).await.unwrap();
+        for (stores, cause) in [
+            (&[("keystore", "/nowhere.pem")][..], "cannot read /nowhere.pem"),
+            (&[("keystore", other_name)], "ssl.allow.dn.changes"),
+            (&[("keystore", new_key)], "would reject each other"),
+            (&[("truststore", new_ca)], "would reject each other"),
+            (&[("keystore", new_key), ("truststore", both)], "in separate steps"),
+        ] {
+            let refused = set(stores).await.unwrap_err().to_string();
+            assert!(refused.contains(cause), "{refused}");
+        }
+        set(&[("truststore", both)]).await.unwrap();
+        set(&[("keystore", new_key)]).await.unwrap();
         assert!(trusts(new_ca).await && !trusts(old_ca).await, "new connections get the new certificate");
         // The file itself is renewed.
         fs::write_atomically(new_key, fs::read(old_key).unwrap()).unwrap();
         eventually("the file is read again", async || trusts(old_ca).await).await;
+    });
+}
+
+#[test]
+fn a_keystore_file_that_would_be_rejected_waits_for_its_truststore() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let [old, new, expired] = &[("old", 4000), ("new", 4000), ("expired", 2001)].map(|(name, year)| {
+        let (key, params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::new(["127.0.0.1".into()]));
+        let mut params = params.unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let certificate = params.self_signed(&key).unwrap().pem();
+        fs::write_atomically(path(name), key.serialize_pem() + &certificate).unwrap();
+        path(name)
+    });
+    let copy = |from: &str, to: &str| fs::write_atomically(path(to), fs::read(from).unwrap()).unwrap();
+    ["keystore", "truststore", "of-controller"].into_iter().for_each(|name| copy(old, name));
+    let stores = [
+        ("ssl.keystore.location", &*path("keystore")),
+        ("ssl.truststore.location", &*path("truststore")),
+        ("listener.name.controller.ssl.keystore.location", &*path("of-controller")),
+        ("listener.name.controller.ssl.truststore.location", old),
+    ];
+    with_node(&secured("CLIENTS:SSL,CONTROLLER:SSL", &stores), |node| async move {
+        let serves = async |address, trusted| {
+            connection(address, &[("security.protocol", "SSL"), ("ssl.truststore.location", trusted)]).await.is_some()
+        };
+        copy(new, "keystore");
+        copy(expired, "of-controller");
+        // Each listener has a configuration for its server, and one for the connections through it.
+        eventually("both are refused", async || node.server.log().matches("certificates_refused").count() == 4).await;
+        assert!(serves(node.server.address(), old).await && serves(node.server.controller_address(), old).await);
+        assert!(!node.server.log().contains("certificates_reloaded"));
+        copy(new, "truststore");
+        eventually("the keystore is retried", async || serves(node.server.address(), new).await).await;
     });
 }
 
