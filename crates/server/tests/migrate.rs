@@ -15,8 +15,9 @@ use ottla_testkit::process::{Program, Server};
 use serde_json::Value;
 
 use crate::config_effects::stored_security::Authority;
+use crate::config_effects::tls::store;
 use crate::lost_nodes::refused;
-use crate::support::{Node, binary, ottla, with_node};
+use crate::support::{Node, binary, eventually, ottla, with_node};
 
 /// The JSON report of `migrate check`.
 struct Report(Value);
@@ -255,6 +256,48 @@ fn the_way_back_needs_the_formats_of_the_stores() {
             "listener.name.plaintext.ssl.keystore.type=PEM"
         );
         assert_eq!(report.find("store-type", "a password for the PEM truststore")["effect"], "blocks");
+    });
+}
+
+#[test]
+fn what_kafka_reads_differently_is_reported_in_both_directions() {
+    let dir = tempfile::tempdir().unwrap();
+    let keystore = &dir.path().join("node.pem");
+    let read = |name| fs::read_to_string(store(name)).unwrap();
+    let traditional =
+        std::process::Command::new("openssl").args(["pkey", "-traditional", "-in", &store("key.pem")]).output();
+    fs::write_atomically(keystore, String::from_utf8(traditional.unwrap().stdout).unwrap() + &read("broker.pem"))
+        .unwrap();
+    let properties = [
+        ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL"),
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", keystore.to_str().unwrap()),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.location", &store("ca.pem")),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    with_node(&properties, |node| async move {
+        let (server, address) = (&node.server, node.server.address().to_string());
+        node.create("orders", &[]).await;
+        for rule in [&["*", "all", "orders"][..], &["*", "all", "orders", "--deny", "--host", "::ffff:127.0.0.1"]] {
+            assert_eq!(ottla([&["acl", "add", "-b", &address], rule].concat()).code, Some(0));
+        }
+        let is_denied = async || ottla(["topic", "describe", "orders", "-b", &address]).code != Some(0);
+        eventually("the denial matches the address", is_denied).await;
+        append(server, "super.users=User:Jürgen");
+        for (to, effect) in [("ottla", "changes"), ("kafka", "blocks")] {
+            let report = Report::of(server, &["--to", to]);
+            assert_eq!(report.find("key", "PKCS #8")["effect"], effect);
+            assert_eq!(report.find("encoding", "super.users")["effect"], "blocks");
+            assert_eq!(report.find("acl", "only as 127.0.0.1")["effect"], "blocks");
+        }
+
+        repair(server, Report::run(&["-b", &address]).find("acl", "::ffff:127.0.0.1"), &[]);
+        append(server, Report::of(server, &["--to", "kafka"]).find("encoding", "")["remedy"]["text"].as_str().unwrap());
+        fs::write_atomically(keystore, read("key.pem") + &read("broker.pem")).unwrap();
+        Report::of(server, &["--to", "kafka"]).assert_passes();
+        assert!(is_denied().await);
     });
 }
 

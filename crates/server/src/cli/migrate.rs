@@ -2,17 +2,21 @@
 //!
 //! ```text
 //!   check FILE ── service: the running process ── child process with its user and environment
-//!                                                   ├─ node: the server's startup checks, listeners, java, peers, back
+//!                                                   ├─ node: the server's startup checks, listeners, java, peers, back,
+//!                                                   │        and in both directions acls, encoding and keys
 //!                                                   └─ cluster, from the local metadata log
 //!   check -b   ── remote ── cluster, from what the brokers disclose
 //!   wait       ── health
 //! ```
 
+mod acls;
 mod back;
 mod cluster;
 mod drop_in;
+mod encoding;
 mod health;
 mod java;
+mod keys;
 mod listeners;
 mod node;
 mod peers;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::{self, Cluster};
 use super::report::{Effect, Report, listed, quoted};
 use super::service::Service;
-use super::{Target, back, java, listeners, peers};
+use super::{Target, acls, back, encoding, java, keys, listeners, peers};
 use crate::serve::ServerArgs;
 use crate::serve::preflight::{self, Startup};
 use crate::{formatting, properties_file};
@@ -32,6 +32,7 @@ pub(super) struct Request {
 
 pub(super) async fn check(Request { target, service, connects }: &Request) -> Report {
     let mut report = Report { subject: service.file.display().to_string(), ..Report::default() };
+    encoding::check(*target, &service.file, &mut report);
     let args = ServerArgs { file: Some(service.file.clone()), set: service.overrides.clone(), ..ServerArgs::default() };
     let startup = match preflight::run(&args).await {
         Ok(startup) => startup,
@@ -51,6 +52,8 @@ pub(super) async fn check(Request { target, service, connects }: &Request) -> Re
         Target::Kafka => back::check(service, &startup, &mut report),
     }
     if let Some(metadata) = &startup.node.metadata {
+        acls::check_node(*target, config, &metadata.image, &mut report);
+        keys::check(*target, config, &metadata.image, &mut report);
         Cluster::of_log(metadata).add_next_nodes(*target, &mut report);
         if !config.roles.broker && !metadata.image.cluster.controllers.contains_key(&config.node_id) {
             report

@@ -14,13 +14,15 @@ use ottla_metadata::config::{BrokerConfig, ConfigSource, Settings, migration};
 use ottla_metadata::features::{self, METADATA_VERSION};
 use ottla_metadata::records::ConfigRecord;
 use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_protocol::ErrorCode;
+use ottla_protocol::acl::AclFilter;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use ottla_protocol::tagged_fields;
 
 use super::cluster::{self, Cluster, Program};
 use super::report::{Effect, Report, listed};
-use super::{Target, listeners};
+use super::{Target, acls, listeners};
 
 const TOPICS_PER_REQUEST: usize = 500;
 
@@ -48,15 +50,21 @@ pub(super) async fn check(admin: &Admin) -> anyhow::Result<Report> {
         }
     }
     let features = &brokers.values().next().with_context(|| report.not_checked[1..].join("; "))?.features;
-    if features.iter().all(|(name, _)| name != METADATA_VERSION) {
+    let Some(&(_, metadata_version)) = features.iter().find(|(name, _)| name == METADATA_VERSION) else {
         let how = "migrate it to KRaft with Kafka 3.9, or copy it; see";
         report
             .add(Effect::Blocks, "feature", "the cluster uses ZooKeeper, or is older than Kafka 3.3")
             .remedy(how, "ottla link --help");
         return Ok(report);
-    }
+    };
     let unsupported = features::unsupported(features.iter().map(|(name, level)| (name.as_str(), *level)));
     cluster::report_features(&unsupported, features.iter(), &mut report);
+    let change = acls::Change { target: Target::Ottla, metadata_version, reads_groups: false };
+    match admin.describe_acls(&AclFilter::ALL).await {
+        Ok(all) => all.iter().for_each(|acl| change.check(acl, &mut report)),
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {}
+        Err(error) => report.not_checked.push(format!("the ACLs: {error}")),
+    }
     match admin.describe_quorum().await {
         Ok(quorum) => {
             cluster.voters = quorum.voters.iter().map(|voter| voter.id).collect();
