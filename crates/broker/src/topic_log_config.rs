@@ -3,6 +3,7 @@
 use ottla_metadata::config::{BrokerConfig, TopicConfig};
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::compression::Compression;
+use ottla_protocol::delay;
 use ottla_storage::{CleanupPolicy, KeyIndexing, LogConfig, RemoteConfig, Reserve};
 
 use crate::internal_topics::is_internal;
@@ -25,6 +26,8 @@ pub fn log_config(broker: &BrokerConfig, image: &MetadataImage, topic: &str) -> 
     let remote = remote_config(broker, &t, topic);
     // The log start offset of a mirror topic follows its source. Local retention of tiered segments still applies.
     let is_mirror = Owner::of(image, topic).is_some();
+    // No property of the broker lists the waiting topics of standalone servers, but they too need the append time.
+    let is_waiting = topic.ends_with(delay::WAITING_SUFFIX) && t.message_timestamp_type_append;
     LogConfig {
         // The controller refuses `compact` for a topic with remote storage. It may inherit it later, and then keeps its
         // segments.
@@ -34,6 +37,7 @@ pub fn log_config(broker: &BrokerConfig, image: &MetadataImage, topic: &str) -> 
         },
         max_message_bytes: t.max_message_bytes,
         max_decompressed_message_bytes: t.max_decompressed_message_bytes,
+        max_produced_batch_bytes: is_waiting.then_some(delay::MAX_BATCH_BYTES),
         min_insync_replicas: t.min_insync_replicas,
         segment_bytes: t.segment_bytes,
         segment_ms: t.segment_ms,

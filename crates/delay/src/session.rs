@@ -239,18 +239,7 @@ impl<'a> Session<'a> {
                 counts.unmatched_cancellations = counts.unmatched_cancellations.saturating_add(is_new);
             }
         };
-        let next = match self.log.scan(position..end, &self.interpretation, apply).await {
-            Err(Error::OversizedBatch) => {
-                let next = self.log.batch_end(position).await?.ok_or(Error::OversizedBatch)?;
-                if position >= *read {
-                    let lost = next.abs_diff(position);
-                    log_loss(&self.assignment.partition, position, lost, "The batch is too large to decompress.");
-                    counts.lost = counts.lost.saturating_add(lost);
-                }
-                next
-            }
-            outcome => outcome?,
-        };
+        let next = self.log.scan(position..end, &self.interpretation, apply).await?;
         schedule.position = schedule.position.max(next);
         *read = schedule.position.max(*read);
         Ok(())
@@ -317,7 +306,7 @@ impl<'a> Session<'a> {
     /// Commits the first records of the schedule, or only a checkpoint. Returns a rejection as [`Output::commit`] does.
     async fn commit(&mut self, records: &[Due]) -> Result<Option<ottla_client::Error>, Error> {
         self.log.check_identity()?;
-        if records.iter().any(|due| matches!(due.route, Route::DeadLetter(_))) {
+        if records.iter().any(|due| matches!(due.route, Route::DeadLetter(_) | Route::Reference(_))) {
             ensure_dead_letter_topic(&self.assignment.admin, &self.assignment.names).await?;
         }
         let checkpoint = self.checkpoint_after(records);

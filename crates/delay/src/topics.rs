@@ -6,13 +6,13 @@ use std::sync::Arc;
 use ottla_client::admin::{ConfigResource, ConfigSource, NewTopic};
 use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, ErrorCode};
+use ottla_protocol::delay::WAITING_SUFFIX;
 
 use crate::error::Error;
 
 /// The property of brokers and standalone servers that lists the targets to which they may deliver.
 pub const TOPICS_PROPERTY: &str = "ottla.delay.topics";
 
-const WAITING_SUFFIX: &str = ".later";
 const GROUP_PREFIX: &str = "ottla-delay-";
 const MAX_NAME_LENGTH: usize = 249;
 pub(crate) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";

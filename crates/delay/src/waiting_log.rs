@@ -6,6 +6,7 @@ use std::ops::Range;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::Lane;
 use ottla_client::{Admin, RangeReader, RecordView, TopicPartition, Uuid};
+use ottla_protocol::delay::MAX_BATCH_BYTES;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use ottla_protocol::record_batch::BatchHeader;
 
@@ -14,8 +15,13 @@ use crate::error::Error;
 use crate::headers::{Interpretation, Request};
 use crate::schedule::Arrival;
 
-/// The size limit of a decompressed batch, and its name in the client's error. All owners must skip the same batches.
-pub(crate) const BATCH_LIMIT: (usize, &str) = (64 << 20, "delayed delivery");
+/// The size limit of a decompressed batch, and its name in the client's error. It must be the same for all owners.
+pub(crate) const BATCH_LIMIT: (usize, &str) = (MAX_BATCH_BYTES, "delayed delivery");
+/// The reason of the dead letters that refer to the records of a larger batch. Ottla's brokers reject such a batch,
+/// but Apache Kafka and earlier releases store it.
+const OVERSIZED: &str = "The record's batch is too large to decompress.";
+/// How many records of such a batch one read returns.
+const OVERSIZED_RECORDS: i64 = 1 << 20;
 const LAST_FETCH_WITH_NAMES: i16 = 12;
 const FETCH_BYTES: i64 = 1 << 20;
 /// Reading this many bytes between two due records costs about as much as another request.
@@ -107,7 +113,9 @@ impl WaitingLog {
             let differences = how.differences(record, &arrival.request);
             visit(arrival, differences);
         };
-        self.fetch(range, FETCH_BYTES, interpret).await
+        let outcome = self.fetch(range.clone(), FETCH_BYTES, interpret).await;
+        let Err(Error::OversizedBatch) = outcome else { return outcome };
+        self.list_oversized(range, |arrival| visit(arrival, Differences::default())).await
     }
 
     /// Reads the records in these slots, whose sizes are given, and returns them in the same order.
@@ -127,10 +135,19 @@ impl WaitingLog {
             let keep = |record: &RecordView<'_>| {
                 while wanted.next_if(|offset| **offset < record.offset).is_some() {}
                 if wanted.peek() == Some(&&record.offset) {
-                    found.insert(record.offset, (arrival(record, how), copy(record)));
+                    found.insert(record.offset, (arrival(record, how), Some(copy(record))));
                 }
             };
-            let next = self.fetch(range, bytes, keep).await?;
+            let mut outcome = self.fetch(range.clone(), bytes, keep).await;
+            if let Err(Error::OversizedBatch) = outcome {
+                let keep = |arrival: Arrival| {
+                    if rest.binary_search(&arrival.offset).is_ok() {
+                        found.insert(arrival.offset, (arrival, None));
+                    }
+                };
+                outcome = self.list_oversized(range, keep).await;
+            }
+            let next = outcome?;
             if next == first {
                 return Err(Error::Invalid(format!("the leader returned no records at offset {first}")));
             }
@@ -161,8 +178,20 @@ impl WaitingLog {
         Ok(if piece.bytes == 0 { range.start } else { piece.next_offset })
     }
 
-    /// The offset after the batch that contains an offset, without decompressing the batch.
-    pub(crate) async fn batch_end(&self, fetch_offset: i64) -> Result<Option<i64>, ottla_client::Error> {
+    /// As [`Self::fetch`], for a range that starts in a batch that is too large to decompress. Its records are invalid.
+    async fn list_oversized(&self, range: Range<i64>, visit: impl FnMut(Arrival) + Send) -> Result<i64, Error> {
+        let batch = self.batch_header(range.start).await?.ok_or(Error::OversizedBatch)?;
+        self.check_identity()?;
+        let start = range.start.max(batch.base_offset);
+        let end = batch.next_offset().min(range.end).min(start.saturating_add(OVERSIZED_RECORDS));
+        let (appended_ms, size) = (batch.max_timestamp, OVERHEAD as u32);
+        let invalid = |offset| Arrival { offset, appended_ms, size, request: Request::Invalid(OVERSIZED.to_owned()) };
+        (start..end).map(invalid).for_each(visit);
+        Ok(end)
+    }
+
+    /// The header of the batch that contains an offset, without decompressing the batch.
+    async fn batch_header(&self, fetch_offset: i64) -> Result<Option<BatchHeader>, ottla_client::Error> {
         let (cluster, topic, partition) = (self.admin.cluster(), &*self.partition.topic, self.partition.partition);
         let Some((leader, current_leader_epoch)) = cluster.view().leader(topic, partition) else { return Ok(None) };
         let wanted = FetchPartition {
@@ -179,7 +208,7 @@ impl WaitingLog {
         let response = connection.send_at(version, &request, cluster.config().request_timeout).await?;
         let decoded = response.decode()?;
         let fetched = decoded.responses.first().and_then(|topic| topic.partitions.first());
-        Ok(fetched.and_then(|fetched| BatchHeader::read(fetched.records.bytes()).ok()).map(|batch| batch.next_offset()))
+        Ok(fetched.and_then(|fetched| BatchHeader::read(fetched.records.bytes()).ok()))
     }
 
     /// The client follows a name to a recreated topic, and to a new leader that may have lost the end of the log.
@@ -222,18 +251,23 @@ fn copy(record: &RecordView<'_>) -> Record {
     Record { key: own(record.key), value: own(record.value), headers: headers.collect() }
 }
 
-fn due(slot: Slot, found: Option<(Arrival, Record)>, released_ms: i64) -> Result<Due, Error> {
+/// A record of an oversized batch is found without its contents.
+fn due(slot: Slot, found: Option<(Arrival, Option<Record>)>, released_ms: i64) -> Result<Due, Error> {
     let Some((arrival, record)) = found else {
         let route = Route::Lost("The waiting topic no longer contains the record.".to_owned());
         return Ok(Due { slot, size: 0, released_ms, record: Record::default(), route, is_invalid: false });
     };
     let size = arrival.size as usize;
-    match (arrival.slot() == slot, arrival.request) {
-        (true, Request::Deliver { .. }) => {
+    match (arrival.slot() == slot, arrival.request, record) {
+        (true, Request::Deliver { .. }, Some(record)) => {
             Ok(Due { slot, size, released_ms, record, route: Route::Target, is_invalid: false })
         }
-        (true, Request::Invalid(reason)) => {
+        (true, Request::Invalid(reason), Some(record)) => {
             Ok(Due { slot, size, released_ms, record, route: Route::DeadLetter(reason), is_invalid: true })
+        }
+        (true, Request::Invalid(reason), None) => {
+            let route = Route::Reference(reason);
+            Ok(Due { slot, size, released_ms, record: Record::default(), route, is_invalid: false })
         }
         _ => Err(Error::LogChanged),
     }

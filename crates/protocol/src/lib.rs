@@ -30,6 +30,8 @@ pub mod api;
 pub mod calendar;
 pub mod compression;
 pub mod control_record;
+#[doc(hidden)]
+pub mod delay;
 pub mod error_code;
 pub mod frame;
 #[doc(hidden)]

@@ -184,19 +184,49 @@ fn invalid_and_rejected_records_block_nothing() {
     });
 }
 
+/// Properties of a producer that writes a single batch of up to 99 MB when it is flushed.
+const ONE_BATCH: [(&str, &str); 5] = [
+    ("compression.type", "zstd"),
+    ("batch.size", "99000000"),
+    ("linger.ms", "20000"),
+    ("max.request.size", "99000000"),
+    ("buffer.memory", "199000000"),
+];
+
 #[test]
-fn a_batch_that_is_too_large_to_decompress_is_skipped() {
+fn a_waiting_topic_rejects_a_batch_that_delivery_cannot_read() {
     with_small_node(&[], |node| async move {
         node.create("orders", &[]).await;
+        node.create("other.later", &[]).await;
         run(&node, "delay create orders --default-delay 0");
-        let large = [("compression.type", "zstd"), ("max.request.size", "99000000"), ("buffer.memory", "99000000")];
-        let producer = node.producer(&large).await;
-        for value in ["before", &"x".repeat(65 << 20), "after"] {
-            send(&producer, None, value, "").await;
+        let (producer, large) = (node.producer(&ONE_BATCH).await, vec![b'x'; 65 << 20]);
+        for (topic, code) in [("orders.later", Some(ErrorCode::MessageTooLarge)), ("other.later", None)] {
+            let sent = producer.send(ProducerRecord::new(topic, &large)).await.unwrap();
+            producer.flush().await;
+            assert_eq!(sent.await.err().and_then(|error| error.code()), code, "{topic}");
+        }
+        assert_eq!(node.offset("orders.later", OffsetSpec::Latest).await, 0);
+    });
+}
+
+#[test]
+fn the_records_of_a_stored_batch_that_delivery_cannot_read_become_dead_letters() {
+    with_small_node(&[], |node| async move {
+        node.create("orders", &[("compression.type", "zstd"), ("max.message.bytes", "50000000")]).await;
+        run(&node, "delay create orders --default-delay 0");
+        // Without the append time, the broker accepts the batch as Apache Kafka does.
+        run(&node, "topic alter orders.later --set message.timestamp.type=CreateTime");
+        let (producer, large) = (node.producer(&ONE_BATCH).await, "x".repeat(33 << 20));
+        for batch in [&["before"][..], &[&large, "small", &large], &["after"]] {
+            for value in batch {
+                send(&producer, None, value, "").await;
+            }
             producer.flush().await;
         }
         assert_eq!(delivered(&node, 2).await, ["before", "after"]);
-        until(&node, "the loss is reported", |status| status["lost"] == 1).await;
+        until(&node, "each record is a dead letter", |status| status["dead_letters"] == 3 && status["lost"] == 0).await;
+        let planned = run(&node, "redrive orders.later.dlq -X max.request.size=99000000");
+        assert!(planned.contains("3 records would be written"), "{planned}");
     });
 }
 

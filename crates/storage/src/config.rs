@@ -22,6 +22,8 @@ pub struct LogConfig {
     pub max_message_bytes: usize,
     /// `max.decompressed.message.bytes` (4.4): size limit of a record in a compressed batch
     pub max_decompressed_message_bytes: usize,
+    /// Size limit of the decompressed records of a producer's batch, if the topic's reader needs one
+    pub max_produced_batch_bytes: Option<usize>,
     /// `min.insync.replicas`: for the replica layer, which reads it here
     pub min_insync_replicas: usize,
     /// `segment.bytes`
@@ -104,6 +106,7 @@ impl Default for LogConfig {
             cleanup_policy: CleanupPolicy { delete: true, compact: false },
             max_message_bytes: 1_048_588,
             max_decompressed_message_bytes: 2_147_483_639,
+            max_produced_batch_bytes: None,
             min_insync_replicas: 1,
             segment_bytes: 1 << 30,
             segment_ms: 604_800_000,

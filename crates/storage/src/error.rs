@@ -221,9 +221,10 @@ pub enum AppendError {
         /// The records outside of it.
         errors: Vec<RecordError>,
     },
-    /// The batch decompresses to more than 64 MiB above `max.decompressed.message.bytes` (MESSAGE_TOO_LARGE).
+    /// The batch decompresses to more than the topic allows (MESSAGE_TOO_LARGE).
     #[error(
-        "a record batch decompresses to more than {max} bytes; the limit depends on max.decompressed.message.bytes"
+        "a record batch decompresses to more than {max} bytes; send smaller batches (the limit is fixed for a \
+         waiting topic, and otherwise depends on max.decompressed.message.bytes)"
     )]
     DecompressedTooLarge {
         /// The topic's limit.

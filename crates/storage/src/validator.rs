@@ -112,7 +112,14 @@ fn walk(
         let reason = "a producer's batch must have the timestamp type CreateTime".to_owned();
         return Err(AppendError::InvalidTimestamp { reason, errors: Vec::new() });
     }
-    let (limit, record_limit) = (config.max_decompressed_batch_bytes(), config.max_decompressed_message_bytes);
+    let (mut limit, record_limit) = (config.max_decompressed_batch_bytes(), config.max_decompressed_message_bytes);
+    if let Some(max) = config.max_produced_batch_bytes.filter(|_| client) {
+        // The walk applies its limit only to compressed batches.
+        if batch.len() > record_batch::HEADER_BYTES + max {
+            return Err(AppendError::DecompressedTooLarge { max });
+        }
+        limit = limit.min(max);
+    }
     // Collect only these four values per record, and look for the wrong record only if one is wrong. Comparing each
     // timestamp with the clock cost 27 instructions per record.
     let (mut index, mut oldest, mut newest, mut has_no_key) = (0, i64::MAX, i64::MIN, false);

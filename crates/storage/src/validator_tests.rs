@@ -146,6 +146,28 @@ fn the_decompression_limit_applies_to_each_compressed_record() {
 }
 
 #[test]
+fn a_batch_within_the_limit_for_producers_is_exactly_one_that_a_reader_with_that_limit_can_read() {
+    const LIMIT: usize = 40_000;
+    let config = LogConfig { max_produced_batch_bytes: Some(LIMIT), ..LogConfig::default() };
+    for (compression, count) in Compression::ALL.into_iter().flat_map(|codec| [1, 2, 100].map(|count| (codec, count))) {
+        for bytes in LIMIT / count - 15..LIMIT / count {
+            let build = |compression| {
+                let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+                for _ in 0..count {
+                    builder.append(NOW, None, Some(&vec![0; bytes]), &[]);
+                }
+                builder.build()
+            };
+            let (batch, fits) = (build(compression), build(Compression::None).len() <= HEADER_BYTES + LIMIT);
+            match check(&batch, &config) {
+                Ok(_) => assert!(fits && record_batch::records(&batch, &mut Vec::new(), LIMIT).is_ok()),
+                Err(error) => assert!(!fits && matches!(error, AppendError::DecompressedTooLarge { max: LIMIT })),
+            }
+        }
+    }
+}
+
+#[test]
 fn a_bomb_is_refused_by_its_size_unpacked() {
     let outcome = check_sizes(Compression::Zstd, 66, 1 << 20, 2 << 20);
     assert!(matches!(outcome, Err(AppendError::DecompressedTooLarge { max }) if max == 66 << 20));
