@@ -67,7 +67,7 @@ pub struct Registry {
     listing: Cache<(), Arc<lookup::candidates::Listing>>,
     /// Whether a lookup is loading candidates.
     is_listing: AtomicBool,
-    verdicts: Cache<SchemaKey, rules::Verdict>,
+    refusals: Cache<SchemaKey, Option<String>>,
     ignored_rules: BTreeSet<String>,
     /// Whether the last request had no answer, or an error of the server.
     is_down: AtomicBool,
@@ -143,7 +143,7 @@ impl Registry {
             candidates: Cache::new(lookup::candidates::CACHE_BYTES, usize::MAX),
             listing: Cache::new(lookup::candidates::CACHE_BYTES, usize::MAX),
             is_listing: AtomicBool::new(false),
-            verdicts: Cache::new(MAX_KNOWN / 4, usize::MAX),
+            refusals: Cache::new(MAX_KNOWN / 4, usize::MAX),
             ignored_rules: ignored_rules.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect(),
             is_down: AtomicBool::new(false),
         })

@@ -9,33 +9,19 @@ use serde_json::Value;
 
 use crate::{ENTRY, Registry, Stored};
 
-/// The maximum number of rules in a message.
-const MAX_NAMED: usize = 10;
-
-/// What the rules of a schema mean for a writer.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Verdict {
-    refusal: Option<String>,
-    /// The conditions that have not been logged yet.
-    unchecked: Vec<String>,
-}
-
 impl Registry {
-    pub(crate) fn remember_rules(&self, key: &SchemaKey, rule_set: &Value) -> Verdict {
-        let id = key.id;
-        let rules = || rules::for_writers(rule_set).filter(|rule| !self.ignored_rules.contains(rule.name));
-        let refusal = rules().find(|rule| !rule.is_condition).map(|rule| {
+    /// Returns and caches why the rules of a schema forbid writing.
+    pub(crate) fn remember_rules(&self, key: &SchemaKey, rule_set: &Value) -> Option<String> {
+        let refusal = rules::for_writers(rule_set).find(|rule| !self.ignored_rules.contains(rule.name)).map(|rule| {
+            let omitted = if rule.is_condition { "check" } else { "encryption or change" };
             format!(
-                "schema {id} has the rule {rule}, which Ottla cannot execute; write with a serializer that does, or \
-                 add {:.100} to {} to store the data without that encryption or change",
-                rule.name, IGNORED_RULES.name
+                "schema {} has the rule {rule}, which Ottla cannot execute; write with a serializer that does, or \
+                 add {:.100} to {} to store the data without that {omitted}",
+                key.id, rule.name, IGNORED_RULES.name
             )
         });
-        let is_logged = self.verdicts.get(key).is_some_and(|known| known.unchecked.is_empty());
-        let unchecked = rules().filter(|rule| rule.is_condition && !is_logged).take(MAX_NAMED);
-        let verdict = Verdict { refusal, unchecked: unchecked.map(|rule| rule.to_string()).collect() };
-        self.verdicts.put(key.clone(), verdict.clone(), ENTRY * (3 + verdict.unchecked.len()));
-        verdict
+        self.refusals.put(key.clone(), refusal.clone(), ENTRY + refusal.as_ref().map_or(0, String::len));
+        refusal
     }
 
     /// Registers a schema, unless it would inherit a rule that forbids its use. Such a
@@ -51,33 +37,25 @@ impl Registry {
                 Err(error) if error.kind == StoreErrorKind::Unavailable => return Err(error),
                 latest => latest.unwrap_or_default(),
             };
-        match latest.and_then(|latest| {
-            self.remember_rules(&SchemaKey::in_subject(latest.id?, subject), &latest.rule_set).refusal
-        }) {
+        match latest
+            .and_then(|latest| self.remember_rules(&SchemaKey::in_subject(latest.id?, subject), &latest.rule_set))
+        {
             Some(cause) => Err(DataError(cause).into()),
             None => Ok(()),
         }
     }
 
-    /// Why records must not be written with a schema. Logs the conditions that are not checked, once per schema.
+    /// Why records must not be written with a schema.
     #[doc(hidden)]
     pub async fn refusal(&self, key: &SchemaKey) -> Result<Option<String>, StoreError> {
-        let verdict = match self.verdicts.get(key) {
-            Some(verdict) => verdict,
-            None => match self.find(key).await {
-                Ok(stored) => self.remember_rules(key, &stored.map(|stored| stored.rule_set).unwrap_or_default()),
-                // Another registry may authorize a writer only to register. Its response had no rules.
-                Err(StoreError { kind: StoreErrorKind::Denied, error }) => {
-                    Verdict { refusal: None, unchecked: vec![format!("unknown, because {error}")] }
-                }
-                Err(error) => return Err(error),
-            },
-        };
-        if verdict.refusal.is_none() && !verdict.unchecked.is_empty() {
-            let rules = verdict.unchecked.join(", ");
-            tracing::warn!(event = "schema_rules_not_checked", schema_id = %key.id, rules, "records are written without checking the schema's conditions");
-            self.verdicts.put(key.clone(), Verdict::default(), ENTRY);
+        if let Some(refusal) = self.refusals.get(key) {
+            return Ok(refusal);
         }
-        Ok(verdict.refusal)
+        let stored = match self.find(key).await {
+            // Another registry may authorize a writer only to register. Its response had no rules.
+            Err(StoreError { kind: StoreErrorKind::Denied, .. }) => None,
+            outcome => outcome?,
+        };
+        Ok(self.remember_rules(key, &stored.map(|stored| stored.rule_set).unwrap_or_default()))
     }
 }

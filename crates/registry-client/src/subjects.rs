@@ -47,7 +47,7 @@ impl Registry {
             places.iter().any(|place| place.subject == subject && version.is_none_or(|own| own == place.version));
         if !is_current {
             self.ids.retain(|(known, _), (known_id, _)| known != subject || *known_id != id);
-            self.verdicts.retain(|known, _| known.id != SchemaId::Id(id));
+            self.refusals.retain(|known, _| known.id != SchemaId::Id(id));
             self.schemas.retain(|known, _| known.id != SchemaId::Id(id));
         }
         Some(is_current)

@@ -60,7 +60,7 @@ const REGISTRY: &[Row] = rows! {
     "schema.registry.url": List = "http://localhost:8081", High, "Schema registry URLs.";
     "schema.registry.basic.auth.credentials.source": String = "URL" where OneOf(&["URL", "USER_INFO", ""]), Low, "Source of the schema registry credentials: the registry URL, or `schema.registry.basic.auth.user.info`.";
     "schema.registry.basic.auth.user.info": Password = none, Low, "Schema registry credentials, as `user:password`.";
-    "schema.registry.ignored.rules": List = "", Low, "Names of schema rules that writers skip. Otherwise, a rule that encrypts, masks or changes data makes writes fail.";
+    "schema.registry.ignored.rules": List = "", Low, "Names of schema rules that writers skip. Otherwise, a rule that checks, encrypts or changes data makes writes fail.";
     "schema.registry.bearer.auth.token": Password = none, Low, "Token for the schema registry.";
 };
 

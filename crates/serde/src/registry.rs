@@ -55,7 +55,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// | `key.subject.name.strategy` | `TopicNameStrategy` | Or `RecordNameStrategy`, `TopicRecordNameStrategy` |
 /// | `value.subject.name.strategy` | `TopicNameStrategy` | The same; Confluent's full class names also work |
 /// | `json.fail.invalid.schema` | `true` | Whether JSON is validated when it is written and read |
-/// | `schema.registry.ignored.rules` | | Rules to skip; other rules that encrypt or change data make writes fail |
+/// | `schema.registry.ignored.rules` | | Rules to skip; other rules that check or change data make writes fail |
 /// | `max.retries` | `3` | Retries while the registry is unavailable |
 /// | `retries.wait.ms` | `1000` | The wait before the first retry, which then doubles |
 /// | `retries.max.wait.ms` | `20000` | The longest wait |

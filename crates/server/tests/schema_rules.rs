@@ -1,4 +1,4 @@
-//! No writer stores data that a rule of its schema should have encrypted or masked.
+//! No writer stores data that a rule of its schema should have checked, encrypted or masked.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::net::SocketAddr;
@@ -45,11 +45,11 @@ async fn write_all(node: &Node, [registry, proxy, sql]: [SocketAddr; 3], topic: 
 }
 
 #[test]
-fn every_writer_refuses_a_rule_that_changes_data_unless_it_is_ignored() {
+fn every_writer_refuses_a_rule_for_writing_unless_it_is_ignored() {
     let listeners =
         ["ottla.schema.registry.listener", "ottla.rest.listener", "ottla.sql.listener", "ottla.http.listener"];
     let mut properties = Vec::from(listeners.map(|name| (name, "127.0.0.1:0")));
-    properties.push(("ottla.schema.registry.ignored.rules", "waived"));
+    properties.push(("ottla.schema.registry.ignored.rules", "other,waived"));
     with_node(&properties, |node| async move {
         eventually("the node is ready", async || address_of(&node, "REST proxy").is_some()).await;
         let servers = SERVERS.map(|(name, _)| address_of(&node, name).unwrap());
@@ -60,7 +60,8 @@ fn every_writer_refuses_a_rule_that_changes_data_unless_it_is_ignored() {
             ("waived", "domainRules", json!({ "type": "ENCRYPT" }), false),
             ("off", "domainRules", json!({ "type": "ENCRYPT", "disabled": true }), false),
             ("reader", "domainRules", json!({ "type": "CEL_FIELD", "mode": "READ" }), false),
-            ("adult", "domainRules", json!({ "type": "CEL", "kind": "CONDITION" }), false),
+            ("adult", "domainRules", json!({ "type": "CEL", "kind": "CONDITION" }), true),
+            ("other", "domainRules", json!({ "type": "CEL", "kind": "CONDITION" }), false),
         ] {
             node.create(name, &[]).await;
             rule["name"] = name.into();
@@ -71,8 +72,7 @@ fn every_writer_refuses_a_rule_that_changes_data_unless_it_is_ignored() {
             assert!(responses.iter().all(|text| text.contains(&refusal) == is_refused), "{responses:#?}");
             let expected = if is_refused { 0 } else { responses.len() as i64 };
             assert_eq!(node.offset(name, OffsetSpec::Latest).await, expected, "{responses:#?}");
-            assert_eq!(responses[0].contains("without checking"), name == "adult", "{responses:#?}");
         }
-        assert!(node.server.log().contains("adult (CEL)") && node.server.log().contains("/dek-registry"));
+        assert!(node.server.log().contains("/dek-registry"));
     });
 }

@@ -45,7 +45,7 @@ pub const IGNORED_RULES: ConfigKey = key(
     "schema.registry.ignored.rules",
     ConfigType::List,
     "",
-    "Names of schema rules that writers skip. Otherwise, a rule that encrypts, masks or changes data makes writes fail.",
+    "Names of schema rules that writers skip. Otherwise, a rule that checks, encrypts or changes data makes writes fail.",
 );
 
 const TOPIC_NAME: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";

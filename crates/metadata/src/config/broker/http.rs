@@ -13,7 +13,7 @@ rows! {
         yes("server::config_effects::schema_registry::schema_registry_listener"),
         "`HOST:PORT` or `https://HOST:PORT` for the schema registry; empty to disable. A node without a properties file uses 127.0.0.1:8081.";
     "ottla.schema.registry.ignored.rules": List = "" where Any, Low, ReadOnly,
-        yes("server::schema_rules::every_writer_refuses_a_rule_that_changes_data_unless_it_is_ignored"),
+        yes("server::schema_rules::every_writer_refuses_a_rule_for_writing_unless_it_is_ignored"),
         "Names of schema rules that the node's SQL server, REST proxy and console skip when they write records.";
     "ottla.sql.listener": String = none where Any, High, ReadOnly,
         yes("server::config_effects::sql::sql_listener"),
