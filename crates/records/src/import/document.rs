@@ -145,7 +145,14 @@ impl Document {
                         "--records {path}: the file has no array at this path{found}"
                     )));
                 }
-                summary.notes.splice(..0, selection.notes());
+                if let Some(line) = selection.missing {
+                    let cause = format!(
+                        "the value has no array at --records {path}; remove the value, or import whole values without \
+                         --records"
+                    );
+                    return Err(InvalidFile::in_line(line, cause));
+                }
+                summary.notes.splice(..0, selection.note());
                 format!("JSON, with a record for each element of {path}")
             }
             Values::Json(scanner) => match (self.splits_arrays, scanner.top_values) {

@@ -40,6 +40,8 @@ mod selection;
 #[cfg(test)]
 mod selection_tests;
 mod send;
+#[cfg(test)]
+mod skip_tests;
 mod source;
 mod table;
 mod target;

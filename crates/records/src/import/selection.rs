@@ -38,8 +38,8 @@ pub(super) struct Selection {
     containers: Vec<Container>,
     /// The number of arrays at the end of the path.
     pub(super) arrays: u64,
-    /// The number of values on the path that do not lead to an array, and the line of the first.
-    missing: Option<(u64, u64)>,
+    /// The line of the first value on the path that has contents, but does not continue the path.
+    pub(super) missing: Option<u64>,
     /// The first names of skipped fields, with one more than [`MAX_NAMED`] if there are further ones.
     skipped: Vec<String>,
 }
@@ -60,9 +60,12 @@ impl Selection {
                 continue;
             };
             let (is_object, matched) = (matches!(kind, Kind::Object { .. }), *matched);
-            if !self.scanner.find_item(if is_object { b'}' } else { b']' }, std::mem::take(is_first))? {
-                if self.containers.pop().is_some_and(|ended| ended.kind == Kind::Object { has_field: false }) {
-                    self.count_missing();
+            let is_first = std::mem::take(is_first);
+            if !self.scanner.find_item(if is_object { b'}' } else { b']' }, is_first)? {
+                let lacks_field =
+                    self.containers.pop().is_some_and(|ended| ended.kind == Kind::Object { has_field: false });
+                if lacks_field && !is_first {
+                    self.missing.get_or_insert(self.scanner.line);
                 }
                 continue;
             }
@@ -93,8 +96,9 @@ impl Selection {
         match self.scanner.skip_space()? {
             Some(b'{') => self.open(Kind::Object { has_field: false }, matched),
             Some(b'[') => self.open(Kind::Array, matched),
+            Some(b'n') => self.scanner.skip_value(),
             _ => {
-                self.count_missing();
+                self.missing.get_or_insert(self.scanner.line);
                 self.scanner.skip_value()
             }
         }
@@ -127,19 +131,11 @@ impl Selection {
         self.scanner.skip_value()
     }
 
-    fn count_missing(&mut self) {
-        self.missing.get_or_insert((0, self.scanner.line)).0 += 1;
-    }
-
-    /// Describes what has been skipped.
-    pub(super) fn notes(&self) -> Vec<String> {
+    /// Names the fields beside the path.
+    pub(super) fn note(&self) -> Option<String> {
         let (named, more) = self.skipped.split_at(self.skipped.len().min(MAX_NAMED));
         let more = if more.is_empty() { "" } else { " and more" };
-        let skipped = (!named.is_empty()).then(|| format!("skipped the other fields: {}{more}", named.join(", ")));
-        let missing = self.missing.map(|(count, line)| {
-            format!("warning: skipped values that have no {} ({count}, the first in line {line})", quoted(&self.path))
-        });
-        skipped.into_iter().chain(missing).collect()
+        (!named.is_empty()).then(|| format!("skipped the other fields: {}{more}", named.join(", ")))
     }
 }
 

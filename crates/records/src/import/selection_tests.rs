@@ -36,21 +36,21 @@ fn a_path_continues_through_pages_arrays_and_names_with_periods() {
         ("{'data':[1]}\n{'data':[]}{'data':[2]}", "data"),
         ("[{'data':[1]},{'data':[2]}]", "data"),
         ("{'a':[{'b':[1]},{'b':null},{},{'b':[2]}]}", "a.b"),
-        ("{'a':{'c':[3]},'a.b':[1,2]}", "a.b"),
+        ("{'c':[3],'a.b':[1,2]}", "a.b"),
         ("\u{feff}{'d\\u0061ta':[1,2],'database':[3]}", "data"),
     ] {
         assert_eq!(select(file, path).unwrap(), "1 2", "{file}");
     }
-    let notes =
-        validate("{\"a\":[{}],\"next\":1}\n{\"error\":0}", "'records':'a'", Encoder::Plain).unwrap().summary.notes;
-    assert_eq!(notes[1], r#"skipped the other fields: "next", "error""#);
-    assert_eq!(notes[2], r#"warning: skipped values that have no "a" (1, the first in line 2)"#);
+    let notes = validate("{\"a\":[{}],\"next\":1}", "'records':'a'", Encoder::Plain).unwrap().summary.notes;
+    assert_eq!(notes[1..], [r#"skipped the other fields: "next""#]);
 }
 
 #[test]
 fn a_wrong_path_and_invalid_json_outside_of_the_array_are_rejected() {
     for (file, position, cause) in [
         ("{'r':{'items':[{}]}}", "--records data", "it has one at r.items"),
+        ("{'data':[1]}\n{'Data':[2]}\n{'data':[3]}", "line 2", "no array at --records data"),
+        ("[{'data':[1]},\n2]", "line 2", "no array at --records data"),
         ("{'data':{'a':1}}", "line 1, column 9", "not an array"),
         ("{'data':[1],\n'next':nul}", "line 2, column 8", "found \"nul\""),
         ("{'data':[1,]}", "line 1, column 12", "found ']'"),

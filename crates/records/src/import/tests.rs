@@ -9,8 +9,8 @@ use super::table::MAX_NULLS;
 use super::*;
 use crate::{Encoder, Format, Latest, Tree};
 
-const FILE: &str = "id,name,amount\n1,Zoë,12.50\n2,Bo,-3\n";
-const VALUES: &str = r#"{"id":1,"name":"Zoë","amount":12.50} {"id":2,"name":"Bo","amount":-3}"#;
+pub(super) const FILE: &str = "id,name,amount\n1,Zoë,12.50\n2,Bo,-3\n";
+pub(super) const VALUES: &str = r#"{"id":1,"name":"Zoë","amount":12.50} {"id":2,"name":"Bo","amount":-3}"#;
 
 fn validate(file: &[u8], options: &Options, key: Encoder, value: Encoder) -> Result<Import, InvalidFile> {
     let targets = (Target::new(key, None), Target::new(value, None));
@@ -32,7 +32,7 @@ fn summary(file: impl AsRef<[u8]>) -> String {
     Vec::from_iter(notes.into_iter().chain(columns.into_iter().map(|(_, kind)| kind))).join("\n")
 }
 
-fn read(file: impl AsRef<[u8]>, options: &str) -> Result<String, String> {
+pub(super) fn read(file: impl AsRef<[u8]>, options: &str) -> Result<String, String> {
     let records = import(file.as_ref(), options, Encoder::Plain, Encoder::Plain)?;
     Ok(records.into_iter().map(|record| record.json).collect::<Vec<_>>().join(" "))
 }
@@ -61,14 +61,7 @@ fn layouts_and_encodings_give_the_same_values() {
         FILE.replace('\n', ",\n\n  \n,,,\n"),
         FILE.replace("Bo", " \"Bo\" ").replace("12.50", "\"12.50\" "),
         format!("sep=:\r\n{}", FILE.replace(',', ":")),
-        format!("Sales,,\n,,\n{FILE}"),
-        format!("Sales\n{FILE}"),
-        format!("Sales\nMarch\n2026\n{FILE}"),
-        format!("Account,4711\nUpdated,2026-01-31\n\n{FILE}"),
-        format!("Details,,Values\n{FILE}"),
-        format!("{FILE}Total,,9.50\n\nSource: shop\n"),
         FILE.replace("2,Bo", "id,name,amount\n2,Bo"),
-        format!("# Exported today, 9:00\n{FILE}"),
     ] {
         for file in [format!("\u{feff}{file}"), file] {
             let utf_16 = |bytes: fn(u16) -> [u8; 2]| file.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
@@ -149,7 +142,6 @@ fn the_whole_file_decides_notations_and_names() {
         ("Land,2020,2021\nPeru,5,6\n", "{'Land':'Peru','2020':5,'2021':6}", "integer"),
         ("1,Ada\n2,Bo\n", "{'column1':1,'column2':'Ada'}", "no header"),
         ("brand,price\nTotal,1.79\nEsso,1.80\n", "{'brand':'Total','price':1.79}", "labeled as totals"),
-        ("n,a\n1,x\n2,x\n3,x\nPreliminary figures,\n", "{'n':1,'a':'x'}", "skipped line 5"),
     ] {
         let values = read(file, "").unwrap().replace('"', "'");
         assert!(values.starts_with(first) && summary(file).contains(printed), "{values}\n{}", summary(file));
@@ -157,13 +149,10 @@ fn the_whole_file_decides_notations_and_names() {
 }
 
 #[test]
-fn only_a_clear_footer_or_total_is_skipped() {
-    for (end, rows) in
-        [("007,\nA4,", 6), ("=\"007\",", 5), ("A4,", 5), ("Dim Sum,4", 5), ("Total,4", 4), ("注：1\n2.x", 4)]
-    {
+fn a_row_that_only_resembles_a_footer_or_a_total_is_data() {
+    for (end, rows) in [("007,\nA4,", 6), ("=\"007\",", 5), ("A4,", 5), ("Dim Sum,4", 5)] {
         assert_eq!(read(format!("id,n\n1,1\n2,1\n3,1\n4,1\n{end}\n"), "").unwrap().matches('{').count(), rows, "{end}");
     }
-    assert!(summary("x,a,b,c,d,e,f,g,h\n,1,2,3,4,5,6,7,8\nAl,1,1,1,1,1,1,1,1\n").contains("skipped line 2"));
     assert_rejected(read("color,n\n#fff,1\n#000,2\n#abc\n", ""), "line 4", "--ragged");
     assert_rejected(read("t,n,year\nAlien,1,1979\nHeat,0,1995\nTotal Recall,1,\n", ""), "line 4", "--keep-totals");
     assert_rejected(read("title,year\nAlien,1979\nMission: Impossible\n", ""), "line 3", "--ragged");

@@ -31,8 +31,10 @@ pub(in crate::import) fn locate<'r>(
         (None, _) => find(rows, dialect.delimiter)?,
     };
     let (titles, rows) = rows.split_at(first);
-    notes.extend(titles.iter().flat_map(|row| RowKind::Title.skip(row)));
-    let (top, data) = (&rows[0], &rows[usize::from(has_header)..]);
+    let (top, data, mut errors) = (&rows[0], &rows[usize::from(has_header)..], InvalidFile::default());
+    if let Some(title) = titles.first() {
+        errors.check(if has_header { RowKind::Title(top.line).refuse(title) } else { refuse_comments(titles) })?;
+    }
     if is_detected && !has_header {
         notes.push(format!("the file has no header; {RENAME}, or use --header-line {} if that row is one", top.line));
     }
@@ -45,11 +47,20 @@ pub(in crate::import) fn locate<'r>(
         && has_header
         && numbers_columns(first)
     {
-        notes.push(RowKind::ColumnNumbers(top.line).skip(first)?);
-        dialect.skip_lines.push(first.line);
-        dialect.skip_lines.sort_unstable();
+        errors.check(RowKind::ColumnNumbers(top.line).refuse(first))?;
     }
-    Ok((rows, has_header))
+    errors.into_result().map(|()| (rows, has_header))
+}
+
+/// The error for the comments at the start of a file without a header.
+fn refuse_comments(comments: &[Row]) -> Result<(), InvalidFile> {
+    let mut errors = InvalidFile::default();
+    for Row { line, .. } in comments {
+        let cause =
+            format!("the row looks like a comment; use --skip-line {line} to ignore it, or if it is data, {RENAME}");
+        errors.add(InvalidFile::in_line(*line, cause).fixed_by(Fix::SkipLine(*line)))?;
+    }
+    errors.into_result()
 }
 
 pub(in crate::import) fn has_value(row: &Row) -> bool {

@@ -36,10 +36,10 @@ const TOTAL_LABELS: &str = "total,totals,subtotal,grand total,sum,summe,gesamt,g
 /// With fewer rows, a value too often equals their sum by chance.
 const MIN_SUMMED_ROWS: u64 = 3;
 
-/// What a row is, unless it is data or a copy of the header.
+/// What a row seems to be, unless it is data or a copy of the header.
 enum RowKind {
-    /// A title or a comment above the header.
-    Title,
+    /// A title or a comment above the header in this line.
+    Title(u64),
     /// The numbers of the columns, below the header in this line.
     ColumnNumbers(u64),
     /// Units, descriptions or a second row of names below the header.
@@ -48,31 +48,37 @@ enum RowKind {
     RepeatedTitle,
     /// The header of another table, below the titles in these lines.
     OtherTable(Vec<u64>),
-    /// A last row with a label such as `Total` and the sum of a column.
-    Total,
-    /// A last row with an unusual empty cell, and a label or a sum in the column with this index and name.
-    PossibleTotal(usize, String),
+    /// A last row with a label or a sum in the column with this index and name.
+    Total(usize, String),
     /// A note below the data.
     Footer,
 }
 
 impl RowKind {
-    /// The note with which such a row is skipped. If it could also be data, the file is invalid until an option
-    /// decides.
-    fn skip(self, row: &Row) -> Result<String, InvalidFile> {
+    /// Any such row can also be data, so the file is invalid until an option decides.
+    fn refuse(self, row: &Row) -> Result<(), InvalidFile> {
         const KEEP: &str = "--keep-text-rows if it is data";
         let (line, text) = (row.line, quoted(&row.joined(" ")));
         let ambiguous = |cause: String, fix: Fix| Err(InvalidFile::in_line(line, cause).fixed_by(fix));
         match self {
-            Self::Title => Ok(format!("skipped line {line} above the header: {text}")),
-            Self::Footer => Ok(format!("skipped line {line} below the data: {text}")),
-            Self::Total => {
-                Ok(format!("skipped line {line}, which is the total of the rows above; --keep-totals imports it"))
+            Self::Title(header) => {
+                let cause = format!(
+                    "{text} looks like a title; use --header-line {header} to ignore the lines above the header, or \
+                     --columns A,B,… if there is no header"
+                );
+                ambiguous(cause, Fix::HeaderLine(header))
+            }
+            Self::Footer => {
+                let last = line - 1;
+                let cause =
+                    format!("{text} looks like a note below the data; use --last-line {last} to ignore it, or {KEEP}");
+                ambiguous(cause, Fix::LastLine(last))
             }
             Self::ColumnNumbers(header) => {
-                Ok(format!("skipped line {line}, which numbers the columns; --header-line {header} imports it"))
+                let remedies = format!("--skip-line {line} to ignore it, or --header-line {header} if it is data");
+                ambiguous(format!("the row seems to number the columns; use {remedies}"), Fix::SkipLine(line))
             }
-            Self::PossibleTotal(column, name) => {
+            Self::Total(column, name) => {
                 let cause = format!("the row may be a total; use --skip-line {line}, or --keep-totals if it is data");
                 Err(InvalidFile::in_cell(line, column, &name, cause).fixed_by(Fix::SkipLine(line)))
             }
@@ -104,7 +110,7 @@ impl RowKind {
 pub(super) struct Body {
     /// The number of rows of data.
     pub(super) rows: u64,
-    /// The lines of the repeated headers. The other skipped rows follow the data.
+    /// The lines of the exact copies of the header.
     pub(super) repeated: Vec<u64>,
     pub(super) notes: Vec<String>,
     errors: InvalidFile,
@@ -155,10 +161,6 @@ impl<'a> Classifier<'a> {
         outcome.map(|()| classifier.body)
     }
 
-    fn skip(&mut self, kind: RowKind, row: &Row) -> Result<(), InvalidFile> {
-        self.body.errors.check(kind.skip(row).map(|note| self.body.notes.push(note)))
-    }
-
     fn first_pass(&mut self) -> Result<(), InvalidFile> {
         let (layout, options) = (self.layout, self.options);
         let mut rows = Rows::new(self.source, layout.dialect.clone());
@@ -187,10 +189,11 @@ impl<'a> Classifier<'a> {
                 Err(error) => self.body.errors.add(error)?,
             }
         }
-        let data = (1..=held.len()).rev().find(|end| !self.ends_with_footer(&held[..*end])).unwrap_or(0);
+        let is_data = |end: &usize| options.keep_text_rows || !self.ends_with_footer(&held[..*end]);
+        let data = (1..=held.len()).rev().find(is_data).unwrap_or(0);
         let footer = held.split_off(data);
         held.iter().enumerate().try_for_each(|(index, row)| self.add(row, index + 1 == data))?;
-        footer.iter().try_for_each(|row| self.skip(RowKind::Footer, row))?;
+        self.body.errors.check(footer.first().map_or(Ok(()), |row| RowKind::Footer.refuse(row)))?;
         self.summarize(rows.empty);
         let is_unused = |line: &&u64| **line <= layout.dialect.last_line && rows.skipped.binary_search(line).is_err();
         if let Some(line) = options.skip_lines.iter().find(is_unused) {
@@ -219,7 +222,6 @@ impl<'a> Classifier<'a> {
                 .notes
                 .push(format!("line {line} follows a gap; if it starts another table, use --last-line {last}"));
         }
-        self.body.notes.extend(self.options.last_line.map(|line| format!("skipped any rows after line {line}")));
     }
 
     fn may_be_footer(&self, row: &Row) -> bool {
@@ -262,7 +264,7 @@ impl<'a> Classifier<'a> {
         if !self.options.keep_totals
             && let Some(total) = self.total(row, is_last)
         {
-            return self.skip(total, row);
+            return self.body.errors.check(total.refuse(row));
         }
         let mut values = 0;
         for (index, cell) in row.filled().filter(|(_, cell)| !self.options.is_null(cell)) {
@@ -277,7 +279,7 @@ impl<'a> Classifier<'a> {
     }
 
     /// Adds a row to the sums. A total has only numbers and a label such as `Total`, or the sum of a column and an
-    /// empty cell where all other rows have a value. Only the last row can be skipped as one.
+    /// empty cell where all other rows have a value. Only the last row is refused as one.
     fn total(&mut self, row: &Row, is_last: bool) -> Option<RowKind> {
         let (mut text_at, mut texts, mut sum_at) = (0, 0, None);
         let (mut has_number, mut has_gap, mut is_sum) = (false, false, false);
@@ -305,13 +307,13 @@ impl<'a> Classifier<'a> {
             label.filter(|label| is_label(label) || (has_gap || sum_at.is_some()) && label.split(' ').any(is_label));
         let column = if label.is_some() { text_at } else { sum_at.filter(|_| has_gap && texts <= 1)? };
         // `Dim Sum` can have the sum of a column by chance.
-        if is_last && is_sum && label.as_ref().is_some_and(|label| is_label(label) || has_gap && sum_at.is_some()) {
-            return Some(RowKind::Total);
+        if is_last && (has_gap || is_sum && label.as_ref().is_some_and(|label| is_label(label))) {
+            return Some(RowKind::Total(column, self.columns[column].name.clone()));
         }
-        if label.is_some() && !(is_last && has_gap) {
+        if label.is_some() {
             self.body.subtotals.get_or_insert((0, row.line)).0 += 1;
         }
-        (is_last && has_gap).then(|| RowKind::PossibleTotal(column, self.columns[column].name.clone()))
+        None
     }
 
     /// Fails if a row has text in typed columns and is metadata or starts another table.
@@ -430,7 +432,7 @@ impl<'a> Classifier<'a> {
             }
         }
         let mut errors = InvalidFile::default();
-        suspects[..confirmed].iter().try_for_each(|row| errors.check(RowKind::Metadata.skip(row)))?;
+        suspects[..confirmed].iter().try_for_each(|row| errors.check(RowKind::Metadata.refuse(row)))?;
         errors.into_result()
     }
 
@@ -449,14 +451,14 @@ impl<'a> Classifier<'a> {
                 continue;
             }
             if self.layout.is_header(&row) {
-                titles.iter().try_for_each(|title| errors.check(RowKind::RepeatedTitle.skip(title)))?;
+                titles.iter().try_for_each(|title| errors.check(RowKind::RepeatedTitle.refuse(title)))?;
             } else if data_rows > 0
                 && (self.is_header(&row, &self.body.kinds, is_set_apart)
                     || self.is_header(&row, &above.kinds(if is_set_apart { 2 } else { 3 }), is_set_apart)
                     || has_gap && !titles.is_empty() && self.has_other_columns(&row)
                     || has_values_as_names && self.periods(&row) >= if is_set_apart { 2 } else { 3 })
             {
-                errors.check(RowKind::OtherTable(titles.iter().map(|title| title.line).collect()).skip(&row))?;
+                errors.check(RowKind::OtherTable(titles.iter().map(|title| title.line).collect()).refuse(&row))?;
                 break;
             } else {
                 row.filled()

@@ -60,7 +60,7 @@ pub(super) struct FileArgs {
     /// Skip the rows that start after this line, such as a second table
     #[arg(long, value_name = "N", overrides_with = "last_line", help_heading = HEADING)]
     last_line: Option<u64>,
-    /// Import rows that look like units, a title or another header
+    /// Import rows that look like units, a title, a note or another header
     #[arg(long, help_heading = HEADING)]
     keep_text_rows: bool,
     /// Import a last row that looks like a total
