@@ -1,6 +1,9 @@
 //! [`Parameter`]: an argument of an action. The form of the console, the flags of the command line, the JSON Schema for
 //! assistants and the validation are generated from it.
 
+mod quantities;
+
+use ottla_protocol::iso8601;
 use serde_json::{Map, Value, json};
 
 /// The values of a parameter.
@@ -52,6 +55,7 @@ pub const fn must(name: &'static str, kind: Kind, doc: &'static str) -> Paramete
 pub fn schema(parameters: &[Parameter]) -> Value {
     let property = |parameter: &Parameter| {
         let mut schema = match parameter.kind {
+            _ if parameter.name == quantities::TIME => json!({ "type": "string" }),
             Kind::Text | Kind::Document => json!({ "type": "string" }),
             Kind::Secret => json!({ "type": "string", "format": "password" }),
             Kind::Number(least, most) => {
@@ -95,6 +99,11 @@ fn text(value: &Value) -> Option<String> {
     }
 }
 
+/// A number, or the time of a date.
+fn number(value: &Value) -> Option<i64> {
+    value.as_i64().or_else(|| iso8601::parse(value.as_str()?))
+}
+
 impl std::fmt::Debug for Arguments {
     /// Prints names only, because values may be secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -118,7 +127,7 @@ impl Arguments {
         Self::read(parameters, &Value::Object(arguments))
     }
 
-    /// Checks arguments.
+    /// Checks arguments, and converts their times, durations and sizes.
     ///
     /// # Errors
     /// A sentence about the first one that is wrong.
@@ -129,12 +138,13 @@ impl Arguments {
             _ => return Err("the arguments must be an object".to_owned()),
         };
         // Null is the same as no argument.
-        let given: Map<String, Value> = given.into_iter().filter(|(_, value)| !value.is_null()).collect();
-        for (name, value) in &given {
-            let known = parameters.iter().find(|parameter| parameter.name == name);
+        let mut given: Map<String, Value> = given.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        for (name, value) in &mut given {
+            let known = parameters.iter().find(|parameter| parameter.name == *name);
             let names = || parameters.iter().map(|parameter| parameter.name).collect::<Vec<_>>().join(", ");
             let known = known.ok_or_else(|| format!("unknown argument `{name}`; valid arguments: {}", names()))?;
-            known.check(value).map_err(|expected| format!("`{name}`: {expected}"))?;
+            let checked = quantities::normalize(name, value).and_then(|()| known.check(value));
+            checked.map_err(|expected| format!("`{name}`: {expected}"))?;
         }
         match parameters.iter().find(|parameter| parameter.is_required && !given.contains_key(parameter.name)) {
             Some(missing) => Err(format!("the argument `{}` is missing: {}", missing.name, missing.doc)),
@@ -160,10 +170,10 @@ impl Arguments {
         self.text(name).unwrap_or_default()
     }
 
-    /// A number.
+    /// A number, or a time in milliseconds since 1970.
     #[must_use]
     pub fn number(&self, name: &str) -> Option<i64> {
-        self.0.get(name).and_then(Value::as_i64)
+        self.0.get(name).and_then(number)
     }
 
     /// A number that cannot be negative.
@@ -245,6 +255,7 @@ impl Parameter {
     /// The parameter for the forms of the console.
     pub(crate) fn describe(&self) -> Value {
         let (kind, values) = match self.kind {
+            _ if self.name == quantities::TIME => ("time", Value::Null),
             Kind::Text => ("text", Value::Null),
             Kind::Document => ("document", Value::Null),
             Kind::Secret => ("secret", Value::Null),
@@ -292,7 +303,8 @@ impl Parameter {
         match self.kind {
             Kind::Text | Kind::Document | Kind::Secret => expect(text(value).is_some(), "a string"),
             Kind::Number(least, most) => {
-                let fits = value.as_i64().is_some_and(|number| (least..=most).contains(&number));
+                let given = if self.name == quantities::TIME { number(value) } else { value.as_i64() };
+                let fits = given.is_some_and(|number| (least..=most).contains(&number));
                 expect(fits, &format!("an integer from {least} to {most}"))
             }
             Kind::Flag => expect(value.is_boolean(), "true or false"),

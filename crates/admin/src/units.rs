@@ -1,7 +1,7 @@
 //! Values as people write them: `7d` and `1GiB` for properties, dates for timestamps.
 
 use crate::date_time::Utc;
-pub use crate::date_time::timestamp;
+pub use crate::date_time::{period, timestamp};
 
 /// A number with its noun: `1 topic`, `2 topics`.
 pub fn count(n: usize, noun: &str) -> String {
@@ -13,15 +13,8 @@ const MINUTE_MS: i64 = 60 * SECOND_MS;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-const DURATIONS: &[(&str, i64)] = &[
-    ("ms", 1),
-    ("s", SECOND_MS),
-    ("m", MINUTE_MS),
-    ("min", MINUTE_MS),
-    ("h", HOUR_MS),
-    ("d", DAY_MS),
-    ("w", 7 * DAY_MS),
-];
+const DURATIONS: &[(&str, i64)] =
+    &[("ms", 1), ("s", SECOND_MS), ("min", MINUTE_MS), ("h", HOUR_MS), ("d", DAY_MS), ("w", 7 * DAY_MS)];
 const SIZES: &[(&str, i64)] = &[
     ("B", 1),
     ("KB", 1000),
@@ -34,44 +27,50 @@ const SIZES: &[(&str, i64)] = &[
     ("TiB", 1 << 40),
 ];
 
-/// Reads `key=value` of a topic property, and converts its unit.
+/// Reads `key=value` of a property, and converts its unit.
 pub fn property(text: &str) -> Result<(String, String), String> {
     let (key, value) = key_value(text)?;
-    match ambiguous_months(&key, &value) {
-        Some(number) => {
-            Err(format!("`M` could mean minutes or months: use {number}m for minutes, or days such as 30d"))
+    property_value(&key, &value).map(|value| (key, value))
+}
+
+/// Converts the value of a property or a quota that is a duration or a size, such as `7d` or `1.5GiB`, to a plain
+/// number. The broker validates all values without a unit.
+pub fn property_value(key: &str, value: &str) -> Result<String, String> {
+    let (key, text) = (key.trim(), value.trim());
+    let has_unit = text.starts_with(|c: char| c.is_ascii_digit() || c == 'P') && text.ends_with(char::is_alphabetic);
+    let number = match key.rsplit(['.', '_']).collect::<Vec<_>>()[..] {
+        ["ms", _, ..] if has_unit => period(text),
+        ["bytes", _, ..] | ["rate", "byte" | "throttled", ..] | ["second", "per", "bytes", ..] if has_unit => {
+            bytes(text)
         }
-        None => Ok(without_unit((key, value))),
-    }
-}
-
-/// The number of a value such as `6M`, if it probably means months and would delete records when read as minutes.
-fn ambiguous_months(key: &str, value: &str) -> Option<i64> {
-    let deletes = ["retention.ms", "compaction.lag.ms"].iter().any(|suffix| key.trim().ends_with(suffix));
-    value.trim().strip_suffix('M').filter(|_| deletes)?.trim().parse().ok()
-}
-
-/// Converts `retention.ms=7d` and `segment.bytes=100MiB` to plain numbers. The broker validates all other values.
-pub fn without_unit((key, value): (String, String)) -> (String, String) {
-    let number = match key.trim().rsplit_once('.') {
-        Some((_, "ms")) if ambiguous_months(&key, &value).is_none() => with_unit(value.trim(), DURATIONS),
-        Some((_, "bytes")) => with_unit(value.trim(), SIZES),
-        _ => None,
+        _ => return Ok(value.to_owned()),
     };
-    (key.trim().to_owned(), number.map_or(value, |number| number.to_string()))
+    number.map(|number| number.to_string())
 }
 
-/// Reads a size of at least 1, such as `20MB` or a plain number of bytes.
+/// As [`property_value`]. A value that it rejects stays unchanged, and the broker rejects it.
+pub fn without_unit((key, value): (String, String)) -> (String, String) {
+    (key.trim().to_owned(), property_value(&key, &value).unwrap_or(value))
+}
+
+/// Reads a size of at least 1, such as `20MB`, `1.5GiB` or a plain number of bytes.
 pub fn size(text: &str) -> Result<i64, String> {
-    let bytes = text.trim().parse().ok().or_else(|| with_unit(text.trim(), SIZES));
-    bytes.filter(|bytes| *bytes > 0).ok_or_else(|| format!("`{text}` is not a size such as 20MB"))
+    Some(bytes(text)?).filter(|bytes| *bytes > 0).ok_or_else(|| format!("`{text}` is less than one byte"))
 }
 
-/// Reads a duration with its unit, such as `30d`, in milliseconds.
-pub fn period(text: &str) -> Result<i64, String> {
-    // `6M` probably means months, but would be read as minutes.
-    let ms = with_unit(text.trim(), DURATIONS).filter(|ms| *ms >= 0 && !text.contains('M'));
-    ms.ok_or_else(|| format!("`{text}` is not a duration such as 90s, 10min, 12h or 30d"))
+/// A fraction of a byte is dropped.
+fn bytes(text: &str) -> Result<i64, String> {
+    let read = |text: &str| {
+        let number = text.trim_end_matches(char::is_alphabetic);
+        let unit = Some(&text[number.len()..]).filter(|unit| !unit.is_empty()).unwrap_or("B");
+        let (_, factor) = SIZES.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
+        let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), ""));
+        // `1.024` bytes has a thousands separator.
+        let digits = (*factor > 1 || fraction.is_empty()).then_some([whole, fraction].concat())?;
+        let scaled = i128::from(digits.parse::<u64>().ok()?) * i128::from(*factor);
+        i64::try_from(scaled / 10_i128.checked_pow(fraction.len().try_into().ok()?)?).ok()
+    };
+    read(text.trim()).ok_or_else(|| format!("`{text}` is not a size such as 20MB or 1.5GiB"))
 }
 
 /// A rough duration, such as `3 min`.
@@ -125,12 +124,6 @@ pub fn key_value(text: &str) -> Result<(String, String), String> {
     }
 }
 
-fn with_unit(text: &str, units: &[(&str, i64)]) -> Option<i64> {
-    let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
-    let (_, factor) = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
-    number.trim().parse::<i64>().ok()?.checked_mul(*factor)
-}
-
 /// The name of Kafka's Java constant, such as `PREPARING_REBALANCE` for `PreparingRebalance`.
 pub fn upper_snake(name: &str) -> String {
     let mut upper = String::new();
@@ -172,11 +165,14 @@ mod tests {
         assert_eq!(value("retention.ms=-1"), "-1");
         assert_eq!(value("segment.bytes=100MiB"), "104857600");
         assert_eq!(value("segment.bytes=1gb"), "1000000000");
-        assert_eq!(value("retention.ms=7 years"), "7 years", "the broker refuses it");
+        assert_eq!(value("retention.ms=7 days"), "604800000");
+        assert_eq!(value("producer_byte_rate=1.5MiB"), "1572864");
         assert_eq!(value("cleanup.policy=delete"), "delete");
-        assert_eq!(value("retention.ms=9223372036854775807d"), "9223372036854775807d");
-        assert_eq!(value("segment.ms=10M"), "600000");
-        for key in ["retention.ms", "delete.retention.ms", "min.compaction.lag.ms"] {
+        assert_eq!(value("log.retention.ms=${env:MS}"), "${env:MS}");
+        for wrong in ["retention.ms=7 years", "retention.ms=9223372036854775807d", "retention.bytes=1G"] {
+            assert!(property(wrong).is_err(), "{wrong}");
+        }
+        for key in ["retention.ms", "segment.ms", "min.compaction.lag.ms"] {
             assert!(property(&format!("{key}=6M")).unwrap_err().contains("6m for minutes"), "{key}");
             assert_eq!(without_unit((key.to_owned(), "6M".to_owned())).1, "6M");
         }
@@ -184,8 +180,23 @@ mod tests {
     }
 
     #[test]
+    fn a_size_is_exact_in_every_unit() {
+        for ((unit, factor), quarters) in SIZES.iter().skip(1).flat_map(|unit| (1..400_i64).map(move |n| (unit, n * n)))
+        {
+            let number = quarters as f64 / 4.0;
+            for text in [format!("{number}{unit}"), format!(" {number:.2} {} ", unit.to_lowercase())] {
+                assert_eq!(size(&text), Ok(quarters * factor / 4), "{text}");
+            }
+        }
+        assert_eq!(["1024", "1024B"].map(size), [Ok(1024), Ok(1024)]);
+        for wrong in ["", "0", "-1", "1.024", "1,5GB", "6M", "MB", "1.2.3MB", "9999999TiB", "1é", "0.0001KB"] {
+            assert!(size(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
     fn timestamps_are_numbers_or_dates() {
-        assert_eq!(timestamp("1000"), Ok(1000));
+        assert_eq!(timestamp("1799439401000"), Ok(1_799_439_401_000));
         for text in ["2026-01-01T00:00:00.000Z", "2000-02-29T12:34:56.789Z", "1969-12-31T23:59:59.999Z"] {
             assert_eq!(Utc(timestamp(text).unwrap()).to_string(), text);
         }

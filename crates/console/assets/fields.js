@@ -16,8 +16,6 @@ export const pairs = (text) => Object.fromEntries(lines(text).map((line) => {
   return at < 0 ? [line, ""] : [line.slice(0, at).trim(), line.slice(at + 1).trim()];
 }));
 
-const isTime = (parameter) => parameter.kind === "number" && parameter.name === "time";
-
 /** The input element of each kind of parameter, and the conversion of its text. */
 const KINDS = {
   text: { make: (common, value) => h("input", { ...common, value }) },
@@ -28,7 +26,7 @@ const KINDS = {
   },
   time: {
     make: (common, value) => h("input", { ...common, type: "datetime-local", step: 1, value: local(value ?? Date.now() - 3600000) }),
-    read: (text) => new Date(text).getTime(),
+    read: (text) => new Date(text).toISOString(),
   },
   texts: { rows: 3, placeholder: "one per line", write: (value) => texts(value).join("\n"), read: lines },
   map: { rows: 3, placeholder: "name=value, one per line", write: (value) => texts(value).join("\n"), read: pairs },
@@ -61,7 +59,7 @@ export function field(parameter, own = {}) {
   }
   const common = { id, required: parameter.required, placeholder: own.placeholder, pattern: own.pattern, "aria-describedby": doc.id, spellcheck: "false", autocomplete: "off", autocapitalize: "none" };
   if (common.placeholder == null) delete common.placeholder;
-  const kind = KINDS[isTime(parameter) ? "time" : parameter.kind] ?? KINDS.text, values = own.options ?? (parameter.kind === "one-of" ? parameter.values : null);
+  const kind = KINDS[parameter.kind] ?? KINDS.text, values = own.options ?? (parameter.kind === "one-of" ? parameter.values : null);
   const control = values ? choice(common, values, own.value, own.none) : kind.make ? kind.make(common, own.value, parameter) : area(common, kind, own.value, own.rows);
   const unit = own.units && choice({ required: true, "aria-label": `Unit of ${title}`, input() { control.disabled = unit.value === "-1"; control.placeholder = control.disabled ? "" : own.placeholder; } }, own.units);
   const value = () => {
@@ -74,12 +72,5 @@ export function field(parameter, own = {}) {
   return { element: h("div", { class: own.half ? "field half" : "field", hidden: !!own.hidden }, h("label", { for: id }, title, optional), unit ? h("div", { class: "quantity" }, control, unit) : control, doc), control, value };
 }
 
-const MS = { ms: 1, s: 1000, m: 60000, min: 60000, h: 3600000, d: 86400000, w: 604800000 };
-const BYTES = { b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12, kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40 };
-/** "7d" of a duration and "1GiB" of a size as plain numbers, as on the command line. The broker validates everything else. */
-export function plain(name, text) {
-  const units = name.endsWith(".ms") ? MS : name.endsWith(".bytes") ? BYTES : {}, [, digits, unit] = /^\s*(-?\d+)\s*([a-z]+)\s*$/i.exec(text) ?? [];
-  const factor = units[unit?.toLowerCase()];
-  return factor ? String(BigInt(digits) * BigInt(factor)) : text;
-}
-export const plainAll = (configs) => configs && Object.fromEntries(Object.entries(configs).map(([name, text]) => [name, plain(name, text)]));
+/** The server converts the units of a property. */
+export const plain = (name, text) => text;

@@ -98,7 +98,7 @@ export async function recordsTab(topic, partitions) {
   const from = h("select", {}, option("latest", "Newest", given("from")), option("earliest", "Oldest", given("from")), option("offset", "From offset", given("from")), option("time", "From time", given("from")));
   const offset = h("input", { type: "number", min: 0, value: given("offset") || 0 });
   const local = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60000).toISOString().slice(0, 23);
-  const since = h("input", { type: "datetime-local", step: 0.001, value: local(Number(given("time")) || Date.now() - 3600000) });
+  const since = h("input", { type: "datetime-local", step: 0.001, value: local(Number(given("time")) || Date.parse(given("time")) || Date.now() - 3600000) });
   const partition = h("select", {}, option("", "All", given("partition")), partitions.map((p) => option(String(p.partition), String(p.partition), given("partition"))));
   const key = h("input", { value: given("key"), placeholder: "exact, or 0x…", size: 12 });
   const q = h("input", { type: "search", value: given("q"), placeholder: "in key, value, headers; 0x… for bytes", "data-search": true });
@@ -121,7 +121,7 @@ export async function recordsTab(topic, partitions) {
     const search = new URLSearchParams();
     if (from.value !== "latest") search.set("from", from.value);
     if (from.value === "offset") search.set("offset", offset.value || 0);
-    if (from.value === "time") search.set("time", new Date(since.value).getTime());
+    if (from.value === "time") search.set("time", new Date(since.value).toJSON() ?? "");
     for (const [name, control] of Object.entries({ partition, key, q, where })) if (control.value) search.set(name, control.value);
     return search;
   };

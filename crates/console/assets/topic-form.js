@@ -1,7 +1,6 @@
 // The dialog that creates a topic.
 import { h, many, path } from "./dom.js";
 import { button } from "./act.js";
-import { plainAll } from "./fields.js";
 
 const KIB = [2 ** 10, "KiB"], MIB = [2 ** 20, "MiB"], GIB = [2 ** 30, "GiB"], UNLIMITED = [-1, "unlimited"];
 const DEFAULT = "Broker default";
@@ -25,7 +24,7 @@ const FIELDS = [
 function values({ topic, partitions, replication_factor, configs: others = {}, ...properties }) {
   const twice = Object.keys(others).find((name) => Object.hasOwn(properties, name));
   if (twice) throw new Error(`${twice} is set both in its field and in the other properties.`);
-  return { topic, partitions, replication_factor, configs: { ...properties, ...plainAll(others) } };
+  return { topic, partitions, replication_factor, configs: { ...properties, ...others } };
 }
 
 export const createButton = () => button("Create topic", "create_topic", {}, {

@@ -15,7 +15,13 @@ pub fn duration_ms(value: &[u8]) -> Option<i64> {
     if let Some(ms) = number(value) {
         return Some(ms.ceil() as i64);
     }
-    let span: Span = text(value)?.parse().ok()?;
+    span_ms(text(value)?)
+}
+
+/// As [`duration_ms`], with a unit. Months and years have no fixed length, and are rejected.
+#[must_use]
+pub fn span_ms(text: &str) -> Option<i64> {
+    let span: Span = text.parse().ok()?;
     round_up(span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_nanos())
 }
 

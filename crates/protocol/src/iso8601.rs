@@ -12,7 +12,9 @@ pub fn parse(text: &str) -> Option<i64> {
     // A shorter year is a typing error, or a date in another order.
     let [year, month, day] = numbers(date, '-').filter(|_| date.find('-') == Some(4))?;
     let (time, fraction) = time.split_once('.').unwrap_or((time, ""));
-    let [hour, minute, second] = numbers(time, ':').or_else(|| numbers(&format!("{time}:00"), ':'))?;
+    // Only seconds can have a fraction: `12:30.5` can mean 12:30:30 or be a typing error.
+    let without_seconds = || numbers(&format!("{time}:00"), ':').filter(|_| fraction.is_empty());
+    let [hour, minute, second] = numbers(time, ':').or_else(without_seconds)?;
     let is_time = (0..24).contains(&hour) && (0..60).contains(&minute) && (0..60).contains(&second);
     if !is_time || fraction.len() > 9 || !fraction.bytes().all(|b| b.is_ascii_digit()) {
         return None;
@@ -115,6 +117,11 @@ mod tests {
         ] {
             assert_eq!(parse(&format!("1970-01-01T00:00{offset}")), None, "{offset}");
         }
+    }
+
+    #[test]
+    fn only_seconds_have_a_fraction() {
+        assert_eq!(["1970-01-01T00:00:01.5", "1970-01-01T12:30.5"].map(parse), [Some(1500), None]);
     }
 
     #[test]

@@ -43,7 +43,7 @@ fn records_are_browsed_page_by_page_in_both_directions() {
         assert_eq!(offsets(&keyed), (0..12).map(|i| i * 10 + 3).collect::<Vec<_>>());
         let found = get(http, "/api/topics/orders/records?q=%22N%22:117").await.json();
         assert_eq!((offsets(&found), found["scanned"].as_u64()), (vec![117], Some(120)));
-        let future = get(http, "/api/topics/orders/records?from=time&time=99999999999999").await.json();
+        let future = get(http, "/api/topics/orders/records?from=time&time=2999-01-01").await.json();
         assert!(offsets(&future).is_empty());
         for wrong in ["place=x", "from=nowhere", "partition=9", "limit=many", "q=0xz"] {
             let answer = get(http, &format!("/api/topics/orders/records?{wrong}")).await;

@@ -19,19 +19,19 @@ fn a_key_has_a_state_a_history_and_a_past() {
         for (n, state) in ["new", "paid", "sent"].iter().enumerate() {
             for (key, value) in [(b"4711", *state), (b"4712", "other")] {
                 let record = ProducerRecord::new("orders", value.as_bytes()).with_key(key);
-                node.produce(record.with_timestamp_ms(1_000 * (n as i64 + 1))).await.unwrap();
+                node.produce(record.with_timestamp_ms(1_700_000_000_000 + 1_000 * (n as i64 + 1))).await.unwrap();
             }
             let (stdout, stderr, code) = get(&node, "orders 4711");
             assert_eq!((stdout, code), (format!("{state}\n"), Some(0)), "{stderr}");
         }
         assert_eq!(get(&node, "orders 4711 --all").0, "sent\npaid\nnew\n");
         assert_eq!(get(&node, "orders 4711 --all -n 2 --print-offset").0, "4\tsent\n2\tpaid\n");
-        assert_eq!(get(&node, "orders 4711 --at 2500").0, "paid\n");
+        assert_eq!(get(&node, "orders 4711 --at 1700000002500").0, "paid\n");
         assert_eq!(get(&node, "orders 4711 4712").0, "sent\nother\n");
-        assert_eq!(get(&node, "orders 4711 --all --since 1500 --at 2500").0, "paid\n");
-        assert_eq!(get(&node, "orders 4711 --since 3500").2, Some(1));
+        assert_eq!(get(&node, "orders 4711 --all --since 1700000001500 --at 1700000002.5").0, "paid\n");
+        assert_eq!(get(&node, "orders 4711 --since 1700000003500").2, Some(1));
         assert_eq!(get(&node, "orders 47 --prefix --print-key").0, "4711\tsent\n4712\tother\n");
-        assert_eq!(get(&node, "orders 47 --prefix --since 1000 --at 2000").0, "paid\nother\n");
+        assert_eq!(get(&node, "orders 47 --prefix --since 1700000001 --at 1700000002").0, "paid\nother\n");
 
         let gone = ProducerRecord { topic: "orders", key: Some(b"4711"), value: None, ..ProducerRecord::default() };
         node.produce(gone).await.unwrap();

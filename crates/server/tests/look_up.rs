@@ -255,7 +255,12 @@ fn limits_and_damaged_batches_are_reported() {
         for partition in 0..3 {
             platform.write("t", partition, "k", "v").await;
         }
-        assert!(platform.get(&["t", "k", "--at", "5"]).stderr.contains("no record in t has the key k at that time"));
+        assert!(
+            platform
+                .get(&["t", "k", "--at", "1970-01-02"])
+                .stderr
+                .contains("no record in t has the key k at that time")
+        );
         for (limit, is_truncated) in [(2, true), (4, false)] {
             let (path, console) = (format!("/topics/t/keys/k?limit={limit}"), address(&platform.node).unwrap());
             let tool =

@@ -252,17 +252,19 @@ impl Parser {
         Err(self.expected("=, !=, <, <=, >, >=, CONTAINS, LIKE, IN (…) or IS NULL"))
     }
 
-    /// A literal to compare with. For `timestamp` it is a number, or a time that may end after the year, month or hour.
+    /// A literal to compare with. For `timestamp`: milliseconds, or a time that may end after the year, month or hour.
     fn operand(&mut self, root: Root) -> Result<Tree, InvalidCondition> {
-        let fault = self.expected("a time such as '2026-12-22T12:00:00Z', or a number of milliseconds");
+        let fault = self.expected("a time such as '2026-12-22T12:00:00Z', or Unix time in milliseconds with 13 digits");
         let literal = self.literal()?;
-        if root != Root::Timestamp || matches!(literal, Tree::Number(_)) {
+        if root != Root::Timestamp {
             return Ok(literal);
         }
         let text = literal.scalar().unwrap_or_default();
+        // Any other number is more likely in another unit, or a date without hyphens. -1 means no timestamp.
+        let ms = text.parse::<i64>().ok().filter(|ms| matches!(ms, -1 | 0 | 1_000_000_000_000..10_000_000_000_000));
         let mut times = ["", "-01-01", "-01", ":00"].into_iter().map(|rest| format!("{text}{rest}"));
-        let time = times.find(|time| instant(time).is_some()).map(Tree::Text);
-        time.or_else(|| text.parse::<i64>().ok().map(Tree::number)).ok_or(fault)
+        let time = times.find(|time| instant(time).is_some()).filter(|_| !matches!(literal, Tree::Number(_)));
+        time.map(Tree::Text).or_else(|| ms.map(Tree::number)).ok_or(fault)
     }
 
     fn literal(&mut self) -> Result<Tree, InvalidCondition> {
@@ -303,7 +305,7 @@ mod tests {
             assert_eq!(parse(&format!("NOT {name} = 1")).unwrap(), parse(&format!("NOT value.{name} = 1")).unwrap());
         }
         for name in ["key", "Value", "headers", "header", "offset", "partition", "timestamp", "time", "topic"] {
-            assert!(matches!(parse(&format!("{name} = 1")), Ok(Condition::Field(path, _)) if path.names.is_empty()));
+            assert!(matches!(parse(&format!("{name} = 0")), Ok(Condition::Field(path, _)) if path.names.is_empty()));
         }
     }
 
@@ -327,6 +329,9 @@ mod tests {
         ] {
             let refused = parse(text).unwrap_err().to_string();
             assert!(refused.starts_with(&format!("{cause}; ")), "{refused}");
+        }
+        for time in ["2027", "20270102", "'20270102'", "1799439401", "1799439401000000"] {
+            assert!(parse(&format!("timestamp > {time}")).unwrap_err().to_string().contains("13 digits"), "{time}");
         }
         assert!(parse(&"(".repeat(100_000)).is_err() && parse(&"not ".repeat(100_000)).is_err());
         assert!(parse("value.a = 'it''s'").is_ok_and(|condition| format!("{condition:?}").contains("it's")));

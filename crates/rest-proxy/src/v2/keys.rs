@@ -7,7 +7,6 @@
 //! A look-up that cannot search the whole topic is an error. If a list has reached a limit, its last record has
 //! `"truncated":true`.
 
-use jiff::Timestamp;
 use ottla_client::{ConsumerRecord, KeyPartitions, KeyQuery, KeyReader};
 use ottla_connect_api::framing::Side;
 use ottla_http::{Answer, Counted};
@@ -175,10 +174,8 @@ async fn answer(call: &Call<'_>, found: &[ConsumerRecord], is_list: bool, is_tru
     Ok(Answer { body, content_type: media, memory, ..Answer::default() })
 }
 
-/// Milliseconds since the Unix epoch, or a time in ISO 8601.
 fn time(text: &str) -> Result<i64, Fault> {
-    let parsed = text.parse().ok().or_else(|| text.parse().ok().map(Timestamp::as_millisecond));
-    parsed.ok_or_else(|| Fault::bad_request(format_args!("{text} is not a timestamp such as 2026-03-14T09:26:53Z")))
+    ottla_admin::date_time::timestamp(text).map_err(Fault::bad_request)
 }
 
 /// The forms of a key in the request's `key_format`.

@@ -36,7 +36,7 @@ pub(crate) struct AuditArgs {
     /// Only events with this outcome
     #[arg(long, value_parser = ["success", "partial", "denied", "failed", "unknown"])]
     outcome: Option<String>,
-    /// Earliest time: an age such as `2h` or `7d`, a UTC date such as `2026-01-31T12:30`, or Unix milliseconds
+    /// Earliest time: an age such as `2h` or `7d`, a UTC date such as `2026-01-31T12:30`, or Unix time
     #[arg(long, value_name = "TIME", value_parser = time_or_age)]
     since: Option<i64>,
     /// Latest time, in the same forms
@@ -52,11 +52,12 @@ pub(crate) struct AuditArgs {
 }
 
 fn time_or_age(text: &str) -> Result<i64, String> {
-    let age = units::period(text).map(|ms| time::wall_clock_ms().saturating_sub(ms));
-    age.or_else(|_| units::timestamp(text)).map_err(|expected| format!("{expected}, or an age such as 2h"))
+    let age = || units::period(text).map(|ms| time::wall_clock_ms().saturating_sub(ms));
+    units::timestamp(text).or_else(|expected| age().map_err(|_| format!("{expected}, or an age such as 2h")))
 }
 
 pub(super) async fn run(args: AuditArgs) -> anyhow::Result<ExitCode> {
+    crate::output::time_range(args.since, args.until);
     let conditions = json!({
         "resource": args.resource, "principal": args.user, "operation": args.operation, "kind": args.kind,
         "outcome": args.outcome, "since_ms": args.since, "until_ms": args.until, "limit": args.limit,

@@ -13,7 +13,6 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::{Args, Subcommand};
 use ottla_client::Uuid;
 use ottla_client::admin::NewTopic;
@@ -50,19 +49,24 @@ struct Common {
     /// Number of partitions of the created topic
     #[arg(long, default_value_t = 6, conflicts_with = "topic")]
     partitions: i32,
-    /// Record size in bytes
-    #[arg(long, short = 's', value_name = "BYTES", default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    /// Record size, such as 100 or 10KB
+    #[arg(long, short = 's', value_name = "BYTES", default_value_t = 1024, value_parser = record_size)]
     size: u32,
     /// Stop after this many records
     #[arg(long, short = 'n', value_name = "COUNT")]
     records: Option<u64>,
-    /// Stop after this many seconds [default: 10, unless --records is given]
-    #[arg(long, short = 'd', value_name = "SECONDS")]
-    duration: Option<f64>,
+    /// Stop after this many seconds, or a duration such as 5min [default: 10, unless --records is given]
+    #[arg(long, short = 'd', value_name = "SECONDS", value_parser = ottla_admin::date_time::seconds)]
+    duration: Option<Duration>,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+fn record_size(text: &str) -> Result<u32, String> {
+    let size = u32::try_from(super::units::size(text)?).ok().filter(|size| *size <= 1_000_000);
+    size.ok_or_else(|| "a record can have at most 1MB".to_owned())
 }
 
 /// When a run ends.
@@ -82,11 +86,10 @@ impl Limits<'_> {
 
 impl Common {
     /// The limits of a run that begins now.
-    fn limits<'i>(&self, interrupts: &'i Interrupts) -> anyhow::Result<Limits<'i>> {
-        let seconds = self.duration.or(self.records.is_none().then_some(10.0));
-        let duration = seconds.map(Duration::try_from_secs_f64).transpose().context("invalid --duration")?;
+    fn limits<'i>(&self, interrupts: &'i Interrupts) -> Limits<'i> {
+        let duration = self.duration.or(self.records.is_none().then_some(Duration::from_secs(10)));
         let until = duration.map(|duration| Instant::now() + duration);
-        Ok(Limits { records: self.records.unwrap_or(u64::MAX), until, interrupts })
+        Limits { records: self.records.unwrap_or(u64::MAX), until, interrupts }
     }
 
     fn show(&self, report: &Report) -> anyhow::Result<()> {

@@ -68,7 +68,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
     /// Start position: an offset, -N for the last N records of each partition, `earliest`, `latest`, or @TIME (Unix
-    /// time in milliseconds or a UTC date, such as @2026-01-31)
+    /// time or a UTC date, such as @2026-01-31)
     #[arg(long, value_name = "WHERE", allow_hyphen_values = true, conflicts_with = "group")]
     offset: Option<Start>,
     /// Read only this partition; repeatable
@@ -80,9 +80,9 @@ pub(crate) struct ConsumeArgs {
     /// Stop after this many records
     #[arg(long, short = 'n', value_name = "N")]
     max_messages: Option<u64>,
-    /// Stop after this many seconds without a record
-    #[arg(long, value_name = "SECONDS")]
-    timeout: Option<f64>,
+    /// Stop after this many seconds, or a duration such as 5min, without a record
+    #[arg(long, value_name = "SECONDS", value_parser = ottla_admin::date_time::seconds)]
+    timeout: Option<Duration>,
     /// Exit at the end of the log instead of waiting for new records
     #[arg(long, short = 'e')]
     exit: bool,
@@ -209,6 +209,9 @@ impl FromStr for Start {
 
 pub(super) async fn run(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
     let mut view = View::new(&args)?;
+    if let Some(Start::Timestamp(ms)) = args.offset {
+        output::note(&format!("starting at {}", ottla_admin::date_time::Utc(ms)));
+    }
     if let Some(group) = args.group.as_deref().filter(|_| args.share) {
         return share::run(&args, group, &mut view).await;
     }
@@ -391,7 +394,7 @@ async fn read(
     silence: &Silence,
     interrupts: &Interrupts,
 ) -> anyhow::Result<()> {
-    let idle_limit = args.timeout.map(Duration::try_from_secs_f64).transpose()?;
+    let idle_limit = args.timeout;
     let progress = output::counter("records read", !io::stdout().is_terminal() || args.shape.file_format().is_some());
     let mut left = args.max_messages.unwrap_or(u64::MAX);
     let mut last_record = Instant::now();
@@ -459,7 +462,7 @@ mod tests {
         assert_eq!(parse("earliest"), Ok(Start::Earliest));
         assert_eq!(parse("12"), Ok(Start::Offset(12)));
         assert_eq!(parse("-5"), Ok(Start::Last(5)));
-        assert_eq!(parse("@1000"), Ok(Start::Timestamp(1000)));
+        assert_eq!(parse("@1799439401"), Ok(Start::Timestamp(1_799_439_401_000)));
         assert_eq!(parse("@1970-01-02"), Ok(Start::Timestamp(86_400_000)));
         assert!(parse("soon").is_err() && parse("@x").is_err());
     }

@@ -61,7 +61,7 @@ pub(crate) struct GetArgs {
     /// Search only records at or after this time
     #[arg(long, value_name = "TIME", value_parser = units::timestamp)]
     since: Option<i64>,
-    /// Show the latest record as of this time: Unix time in milliseconds or a UTC date, such as 2026-01-31
+    /// Show the latest record as of this time: Unix time or a UTC date, such as 2026-01-31
     #[arg(long, value_name = "TIME", value_parser = units::timestamp)]
     at: Option<i64>,
     /// Show at most this many records per key with --all, or this many keys with --prefix [default: 1000]
@@ -144,6 +144,7 @@ async fn find(args: &GetArgs, records: &Records) -> anyhow::Result<FoundKeys> {
 
 pub(super) async fn run(args: GetArgs) -> anyhow::Result<ExitCode> {
     let look = Look::new(&args.shape, &args.connect)?;
+    output::time_range(args.since, args.at);
     let admin = args.connect.admin().await?;
     check_topics(std::slice::from_ref(&args.topic), admin.cluster()).await?;
     let records = Records::new(&admin, look.decoder().clone());

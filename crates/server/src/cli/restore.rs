@@ -91,6 +91,9 @@ pub(super) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     if args.apply_retention {
         return apply_retention(&args, &repository, &admin).await;
     }
+    if let Some(Choice::At(at_ms)) = args.point.choice() {
+        output::note(&format!("using the last restore point at or before {}", Utc(at_ms)));
+    }
     let counter = output::byte_counter("verified");
     let restore = Restore::prepare(repository, admin, args.options(), &|bytes| counter.inc(bytes)).await;
     drop(counter);

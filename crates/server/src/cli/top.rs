@@ -38,12 +38,17 @@ const EVENTS_MAX: usize = 64;
 /// How long a broker may take before the figures count as old.
 const PATIENCE_MS: &str = "5000";
 
+fn interval(text: &str) -> Result<Duration, String> {
+    let interval = Some(ottla_admin::date_time::seconds(text)?).filter(|given| (1..=3600).contains(&given.as_secs()));
+    interval.ok_or_else(|| "the interval must be from 1s to 1h".to_owned())
+}
+
 /// Flags of `top`.
 #[derive(Debug, Args)]
 pub(crate) struct TopArgs {
     /// Refresh interval in seconds
-    #[arg(long, short = 'i', value_name = "SECONDS", default_value = "2", value_parser = clap::value_parser!(u64).range(1..=3600))]
-    interval: u64,
+    #[arg(long, short = 'i', value_name = "SECONDS", default_value = "2", value_parser = interval)]
+    interval: Duration,
     /// Print the tables once and exit, as when the output is not a terminal
     #[arg(long)]
     once: bool,
@@ -57,7 +62,7 @@ pub(super) async fn run(args: TopArgs) -> anyhow::Result<ExitCode> {
     // The session would announce a wait in the middle of the screen.
     let admin = (*args.connect.admin_with(&[("default.api.timeout.ms", PATIENCE_MS)]).await?).clone();
     let sampler = Sampler::new(admin).await;
-    let interval = Duration::from_secs(args.interval);
+    let interval = args.interval;
     let first = sampler.take().await?;
     let is_live =
         !args.once && args.output.format == Format::Table && io::stdout().is_terminal() && io::stdin().is_terminal();

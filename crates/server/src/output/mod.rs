@@ -118,6 +118,15 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", visible(text));
 }
 
+/// Prints how the times of a search were understood.
+pub(crate) fn time_range(since_ms: Option<i64>, until_ms: Option<i64>) {
+    let bound = |word: &str, ms: Option<i64>| ms.map(|ms| format!(" {word} {}", ottla_admin::date_time::Utc(ms)));
+    let range = String::from_iter(bound("from", since_ms).into_iter().chain(bound("until", until_ms)));
+    if !range.is_empty() {
+        note(&format!("searching{range}"));
+    }
+}
+
 /// Fails if a printed list is known to be incomplete, and prints a warning if it may be.
 pub(crate) fn check_listing<T>(listing: &Listing<T>) -> anyhow::Result<()> {
     listing.check()?;

@@ -8,6 +8,7 @@ mod write;
 use std::time::Duration;
 
 use ottla_actions::Fault;
+use ottla_admin::date_time::timestamp;
 use ottla_http::Query;
 use ottla_records::{Damage, Filter, Records, Side, Start, Wanted};
 use serde_json::{Value, json};
@@ -79,15 +80,18 @@ fn wanted(query: &Query, limit: (usize, usize)) -> Result<Wanted, Fault> {
 
 fn start(query: &Query) -> Result<Start, Fault> {
     // The place from an earlier page precedes an offset or a time.
-    let number = |name: &str, missing: &str| match (query.parsed(name)?, query.get("place")) {
+    let number = |given: Option<i64>, missing: &str| match (given, query.get("place")) {
         (None, None) => Err(Fault::invalid(missing)),
         (number, _) => Ok(number.unwrap_or_default()),
     };
     match query.get("from").unwrap_or("latest") {
         "latest" => Ok(Start::Latest),
         "earliest" => Ok(Start::Earliest),
-        "offset" => Ok(Start::Offset(number("offset", "offset=N is missing")?)),
-        "time" => Ok(Start::Time(number("time", "time=MS is missing")?)),
+        "offset" => Ok(Start::Offset(number(query.parsed("offset")?, "offset=N is missing")?)),
+        "time" => {
+            let time = query.get("time").map(timestamp).transpose().map_err(Fault::invalid)?;
+            Ok(Start::Time(number(time, "time=TIME is missing")?))
+        }
         other => Err(Fault::invalid(format!("from={other}: expected latest, earliest, offset or time"))),
     }
 }

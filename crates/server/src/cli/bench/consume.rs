@@ -37,7 +37,7 @@ pub(super) async fn run(args: &ConsumeBench, topic: &str, interrupts: &Interrupt
     }
     let mut consumer = Consumer::connect(common.connect.consumer(&[])?).await?;
     let ends = begin(&mut consumer, topic).await?;
-    let (limits, meter) = (common.limits(interrupts)?, Mutex::new(Meter::start()));
+    let (limits, meter) = (common.limits(interrupts), Mutex::new(Meter::start()));
     let read = async {
         let is_at_end =
             |consumer: &Consumer| ends.iter().all(|(tp, end)| consumer.position(tp).is_some_and(|at| at >= *end));

@@ -26,7 +26,7 @@ pub(super) async fn run(args: &LatencyBench, topic: &str, interrupts: &Interrupt
     let consumer = Consumer::connect(connect.consumer(&[])?).await?;
     let mut round_trip = RoundTrip::new(producer, consumer, topic).await?;
     let value = vec![b'x'; args.common.size as usize];
-    let (limits, pace) = (args.common.limits(interrupts)?, Pace::start(args.rate.unwrap_or(-1.0)));
+    let (limits, pace) = (args.common.limits(interrupts), Pace::start(args.rate.unwrap_or(-1.0)));
     let meter = Mutex::new(Meter::start());
     let measure = async {
         let mut record = 0;

@@ -32,7 +32,7 @@ pub(super) async fn run(args: &ProduceBench, topic: &str, interrupts: &Interrupt
     // Batches that fill within a few milliseconds, as an application with such a load sets them.
     let defaults = [("compression.type", args.compression.as_str()), ("batch.size", "131072")];
     let producer = Producer::connect(args.common.connect.producer(&defaults)?).await?;
-    let limits = args.common.limits(interrupts)?;
+    let limits = args.common.limits(interrupts);
     let report = fill(&producer, topic, args.common.size, args.rate.unwrap_or(-1.0), &limits).await?;
     producer.close(CLOSE_PATIENCE).await?;
     args.common.show(&report)

@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use ottla_client::{AcknowledgeType, ConsumerRecord, ShareConsumer};
 use ottla_env::time::Instant;
@@ -41,7 +40,7 @@ async fn read(
     consumer: &mut ShareConsumer,
     interrupts: &Interrupts,
 ) -> anyhow::Result<()> {
-    let idle_limit = args.timeout.map(Duration::try_from_secs_f64).transpose()?;
+    let idle_limit = args.timeout;
     let progress = output::counter("records read", !io::stdout().is_terminal());
     let mut left = args.max_messages.unwrap_or(u64::MAX);
     let mut last_record = Instant::now();
