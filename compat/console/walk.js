@@ -224,7 +224,7 @@ const steps = {
     await see("3 partitions");
     await visit("/topics/walk/configs", "604800000");
     await see("10800000 (3 h)", "main");
-    await act("Change retention.ms", "alter_topic_config", { Value: "1d" }, { look: "Check", verb: "Change" });
+    await act("Change retention.ms", "alter_topic_config", { Value: "1d" }, { verb: "Change" });
     await see("86400000", "main");
     await visit("/topics/walk/write", "Headers");
     await visit("/topics/walk", "record");

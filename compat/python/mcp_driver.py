@@ -39,6 +39,13 @@ async def call(client, tool, **arguments):
     return result.structured_content
 
 
+async def confirmed(client, tool, **arguments):
+    """Previews a destructive tool, and executes the preview."""
+    shown = await call(client, tool, **arguments)
+    assert not shown["executed"] and shown["summary"], shown
+    return await call(client, tool, **arguments, plan=shown["plan"])
+
+
 def connect(mode, expected):
     async def use(client):
         tools = (await client.list_tools()).tools
@@ -57,7 +64,7 @@ def write():
         assert set(hints) >= set(READS + WRITES), list(hints)
         assert hints["delete_topic"].destructive_hint and not hints["produce_records"].destructive_hint
         await call(client, "create_topic", topic=TOPIC, partitions=2, configs={"retention.ms": "7d"})
-        altered = await call(client, "alter_topic_config", topic=TOPIC, set={"max.message.bytes": "2MiB"})
+        altered = await confirmed(client, "alter_topic_config", topic=TOPIC, set={"max.message.bytes": "2MiB"})
         assert altered["set"] == {"max.message.bytes": "2097152"}, altered
         records = [{"key": f"key-{i}", "value": f"value-{i}", "partition": i % 2} for i in range(50)]
         written = (await call(client, "produce_records", topic=TOPIC, records=records))["written"]
@@ -153,7 +160,7 @@ def schemas():
 
 def delete():
     async def use(client):
-        await call(client, "delete_topic", topic=TOPIC)
+        await confirmed(client, "delete_topic", topic=TOPIC)
         assert (await client.call_tool("describe_topic", {"topic": TOPIC})).is_error
     return session(use, "--allow-writes")
 

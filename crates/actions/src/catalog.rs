@@ -11,16 +11,19 @@ mod action;
 mod audit;
 mod brokers;
 mod command;
+mod config_previews;
 mod configs;
 mod connectors;
 mod console;
 mod delays;
+mod delete_records;
 mod doctor;
 mod flow;
 mod groups;
 mod hidden_topics;
 mod letters;
 mod partitions;
+mod preview;
 mod reassignments;
 mod records;
 mod schemas;
@@ -35,10 +38,6 @@ mod traffic;
 mod transactions;
 mod uses;
 
-use std::sync::Arc;
-
-use serde_json::Value;
-
 pub use action::{Action, Effect, Need, Server, Work};
 #[doc(hidden)]
 pub use action::{CHECK_CLUSTER, CHECK_CONNECTOR};
@@ -48,11 +47,9 @@ pub use command::command;
 #[doc(hidden)]
 pub use connectors::{given_secrets, without_secrets};
 #[doc(hidden)]
-pub use sql::rows;
-
-use crate::fault::Fault;
-use crate::parameters::Arguments;
-use crate::scope::Scope;
+pub use preview::{OUTDATED, topic_ids};
+#[doc(hidden)]
+pub use sql::{DESCRIBE_SOURCES, rows, sql_definitions};
 
 /// All actions, by subject.
 pub const ACTIONS: &[&[Action]] = &[
@@ -89,19 +86,6 @@ pub fn find(name: &str) -> Option<&'static Action> {
     all().find(|action| action.name == name)
 }
 
-impl Action {
-    /// Runs the action.
-    ///
-    /// # Errors
-    /// When the cluster refuses the action, or the action has no function in the list.
-    pub async fn call(&self, scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-        match self.run {
-            Some(run) => run(scope, arguments).await,
-            None => Err(Fault::invalid(format!("{} has no function in the list of actions", self.name))),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -122,6 +106,9 @@ mod tests {
             }
             let needed = action.needs.iter().map(|need| need.name).filter(|name| !name.is_empty());
             needed.for_each(|name| assert!(known(name), "{}: there is no parameter {name}", action.name));
+            let has_preview = action.preview.is_some();
+            assert_eq!(known("plan"), has_preview, "{}", action.name);
+            assert!(if has_preview { known("dry_run") } else { !action.requires_plan }, "{}", action.name);
             let is_read = action.effect == Effect::Reads;
             assert!(is_read || !action.route.starts_with("GET"), "{} changes something by a GET", action.name);
             assert!(action.run.is_none() || !action.route.is_empty(), "{} has no address", action.name);

@@ -1,12 +1,10 @@
 //! Plans and commits new offsets of a group.
 
 use std::collections::BTreeMap;
-use std::hash::BuildHasher as _;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{Admin, Error, ErrorCode, OffsetAndMetadata, TopicPartition};
-use ottla_env::collections::SeededState;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The new position of a group in each partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -24,7 +22,7 @@ pub enum Position {
 }
 
 /// The move of a partition's offset.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Moved {
     /// Topic.
     pub topic: String,
@@ -41,6 +39,8 @@ pub struct Moved {
 pub struct Plan {
     /// Moves, in the order of the partitions.
     pub moves: Vec<Moved>,
+    /// Whether the group has members, which makes [`Self::execute`] fail.
+    pub has_members: bool,
     is_share: bool,
 }
 
@@ -62,14 +62,18 @@ impl Plan {
     /// # Errors
     /// [`NoPlan`].
     pub async fn new(admin: &Admin, group: &str, topics: &[String], position: Position) -> Result<Self, NoPlan> {
-        let is_share = is_share(admin, group).await?;
+        let (is_share, has_members) = match admin.describe_group(group).await {
+            Ok(found) => (found.is_share(), !found.members.is_empty()),
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => (false, false),
+            Err(error) => return Err(error.into()),
+        };
         let committed = committed(admin, group, is_share).await?;
         let partitions = match topics.is_empty() {
             true if committed.is_empty() => return Err(NoPlan::NoOffsets(group.to_owned())),
             true => committed.keys().cloned().collect(),
             false => partitions(admin, topics).await?,
         };
-        Ok(Self { moves: moves(position, admin, &partitions, &committed).await?, is_share })
+        Ok(Self { moves: moves(position, admin, &partitions, &committed).await?, has_members, is_share })
     }
 
     /// Changes the offsets.
@@ -90,23 +94,6 @@ impl Plan {
             let partitions = crate::units::count(uncommitted, "partition");
             format!("the group has no committed offset in {partitions}, where the shift begins at the log start offset")
         })
-    }
-
-    /// The id of the plan. It changes with the position, the committed offsets and the process, but not with the log
-    /// end offsets.
-    #[must_use]
-    pub fn name(&self, group: &str, position: Position) -> String {
-        let moves: Vec<_> = self.moves.iter().map(|m| (m.topic.as_str(), m.partition, m.from)).collect();
-        format!("{:016x}", SeededState::default().hash_one((group, position, moves)))
-    }
-}
-
-/// Whether the group exists and is a share group.
-async fn is_share(admin: &Admin, group: &str) -> Result<bool, Error> {
-    match admin.describe_group(group).await {
-        Ok(found) => Ok(found.is_share()),
-        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(false),
-        Err(error) => Err(error),
     }
 }
 

@@ -27,6 +27,7 @@ use ottla_delay::{INVALID_DELAY, KIND_HEADER, forwarding};
 use ottla_env::memory::scaled;
 use ottla_env::time::Instant;
 use ottla_protocol::share_status::{EXPIRED_MESSAGE, EXPIRES_AT_HEADER};
+use serde::{Deserialize, Serialize};
 
 pub use tally::{Counted, Tally};
 
@@ -61,6 +62,16 @@ pub struct Redrive {
     pub from_beginning: bool,
     /// Stop after this time. The next call continues there.
     pub budget: Option<Duration>,
+    /// Only the letters that [`Self::extent`] found earlier.
+    pub extent: Option<Extent>,
+}
+
+/// The part of a dead-letter topic that a redrive reads.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Extent {
+    topic_id: String,
+    /// The first offset and the end of each partition.
+    offsets: BTreeMap<i32, (i64, i64)>,
 }
 
 /// The clients that read and write. The properties are those of the user.
@@ -130,6 +141,16 @@ impl Redrive {
         self.budget.is_some_and(|budget| began.elapsed() > budget)
     }
 
+    /// The letters that a redrive would read now. Changes nothing.
+    ///
+    /// # Errors
+    /// When the topic cannot be described.
+    pub async fn extent(&self, clients: &Clients) -> Result<Extent, AdminError> {
+        let Letters { consumer, topic_id, ends, .. } = Letters::open(self, clients).await?;
+        let offsets = ends.iter().map(|(tp, end)| (tp.partition, (consumer.position(tp).unwrap_or_default(), *end)));
+        Ok(Extent { topic_id: topic_id.to_string(), offsets: offsets.collect() })
+    }
+
     /// Counts the letters by origin and cause. Changes nothing.
     ///
     /// # Errors
@@ -149,6 +170,18 @@ impl Redrive {
             }
         }
         Ok(outcome)
+    }
+
+    /// A sentence about what [`Self::execute`] would write, from the result of [`Self::count`].
+    #[must_use]
+    pub fn summary(&self, counted: &Redriven) -> String {
+        let letters = crate::units::count(counted.tally.total(), "dead letter");
+        let more = if counted.is_cut_short { ", and more that were not counted," } else { "" };
+        format!(
+            "Writes {letters}{more} from {} to {}.",
+            self.topic,
+            self.to.as_deref().unwrap_or("their source topics")
+        )
     }
 
     /// Writes the records. `note` gets a sentence for each letter whose original record is unavailable.
@@ -399,8 +432,16 @@ impl Letters {
         let topic = report::view(&clients.admin, &redrive.topic).await?;
         let partitions: Vec<_> =
             topic.partitions.iter().map(|p| TopicPartition::new(redrive.topic.as_str(), p.partition)).collect();
-        let starts = offsets(&clients.admin, &partitions, OffsetSpec::Earliest).await?;
-        let ends = offsets(&clients.admin, &partitions, OffsetSpec::Latest).await?;
+        let mut starts = offsets(&clients.admin, &partitions, OffsetSpec::Earliest).await?;
+        let mut ends = offsets(&clients.admin, &partitions, OffsetSpec::Latest).await?;
+        if let Some(extent) = &redrive.extent {
+            if extent.topic_id != topic.id.to_string() {
+                return Err(AdminError::Invalid(format!("topic {} was recreated after the preview", redrive.topic)));
+            }
+            let range = |tp: &TopicPartition| extent.offsets.get(&tp.partition).copied().unwrap_or_default();
+            starts.iter_mut().for_each(|(tp, start)| *start = range(tp).0.max(*start));
+            ends.iter_mut().for_each(|(tp, end)| *end = range(tp).1.min(*end));
+        }
         let committed = consumer.committed(&partitions).await?;
         consumer.assign(partitions.iter().cloned());
         for (tp, start) in starts {

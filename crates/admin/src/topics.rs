@@ -1,6 +1,9 @@
 //! Creates, expands and deletes topics.
 
+use std::sync::Arc;
+
 use ottla_client::admin::{CreatedTopic, NewTopic};
+use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, Error};
 use serde::Serialize;
 
@@ -44,16 +47,22 @@ pub async fn add_partitions(admin: &Admin, topic: &str, total: i32) -> Result<()
 }
 
 /// Whether the brokers keep their own state in a topic.
-pub fn is_internal(topic: &ottla_client::cluster::TopicView) -> bool {
+pub fn is_internal(topic: &TopicView) -> bool {
     topic.is_internal || &*topic.name == ottla_metadata::topic_name::REMOTE_LOG_METADATA
 }
 
-/// Deletes a topic, unless it is internal.
-pub async fn delete(admin: &Admin, topic: &str) -> Result<(), AdminError> {
+/// Describes a topic that [`delete`] accepts.
+pub async fn deletable(admin: &Admin, topic: &str) -> Result<Arc<TopicView>, AdminError> {
     let view = report::view(admin, topic).await?;
     if is_internal(&view) {
         let reason = "internal topics store the committed offsets of all groups, transaction state or the locations of remote segments, and can only be deleted with `ottla topic delete`";
         return Err(AdminError::Invalid(reason.to_owned()));
     }
+    Ok(view)
+}
+
+/// Deletes a topic, unless it is internal.
+pub async fn delete(admin: &Admin, topic: &str) -> Result<(), AdminError> {
+    deletable(admin, topic).await?;
     Ok(admin.delete_topics(&[topic.to_owned()]).await?.remove(topic).ok_or_else(no_result)??)
 }

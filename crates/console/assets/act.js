@@ -30,55 +30,65 @@ const resource = ({ resource, name }, given) => {
 };
 const permissions = (action, given) => action.needs.length > 0 && h("p", { class: "muted" }, `In a cluster with ACLs, this requires ${action.needs.map((need) => `${need.operation} on ${resource(need, given)}`).join(" and ")}.`);
 
-/** The arguments of a first call that changes nothing; null if the action has no such call. */
-function trial(action) {
-  const has = (name) => action.parameters.some((parameter) => parameter.name === name);
-  return has("plan") ? {} : has("dry_run") ? { dry_run: true } : null;
-}
+/** Milliseconds without input before a preview is requested. */
+const PAUSE = 300;
+
+const summary = (found) => found.summary.map((sentence) => h("p", { class: "notice" }, sentence));
 
 /**
  * Opens the dialog of an action. `given` are the arguments that are known. Options:
  * `title`, `verb` and `description`, `before` with content above the fields, `command: false` hides the command line,
  * `fields` for single parameters, as `field` takes them; null leaves one out; `parameters` in place of those of the action,
  * `adapt(fields, values)` after each change, `values(typed)` makes the arguments of what was typed,
- * `type` is a text that has to be typed first, `preview(result)` shows what a first call returns that changes nothing,
- * `checked(result)` does the same for an optional first call, `message(result)` announces a success,
+ * `type` is a text that has to be typed first, `preview(result)` adds to the summary of a dry run, and leaves it to the user to request one,
+ * `checked(result)` shows an optional dry run, `message(result)` announces a success,
  * `done(result, values)` follows a success in place of a new look at the page.
+ * An action with the parameter `plan` runs only with the plan of the preview that the dialog shows.
  */
 export async function act(name, given = {}, options = {}) {
-  const action = ACTIONS[name], known = await about().catch(() => null), title = options.title ?? action.title, first = trial(action);
+  const action = ACTIONS[name], known = await about().catch(() => null), title = options.title ?? action.title;
+  const has = (name) => action.parameters.some((parameter) => parameter.name === name), hasPreview = has("plan");
   const isTyped = (parameter) => !(parameter.name in given) && !["dry_run", "plan"].includes(parameter.name) && options.fields?.[parameter.name] !== null;
   const fields = Object.fromEntries((options.parameters ?? action.parameters).filter(isTyped).map((parameter) => [parameter.name, field(parameter, options.fields?.[parameter.name])]));
   const typed = options.type && h("input", { id: "typed", autocomplete: "off", spellcheck: "false", autocapitalize: "none" });
   const line = commandBox(), result = h("div", { role: "status" });
-  let plan, planned, isBusy = false;
+  let plan, planned, requested, timer, isBusy = false;
 
   const values = () => {
     const filled = Object.entries(fields).map(([name, field]) => [name, field.value()]).filter(([, value]) => value !== undefined);
     return { ...given, ...(options.values ?? ((all) => all))(Object.fromEntries(filled)) };
   };
+  const current = () => { try { return values(); } catch { return given; /* The input is incomplete. */ } };
   const main = h("button", { class: LOSES.test(name) || options.danger ? "main danger" : "main" }, options.verb ?? title);
-  const look = first && h("button", { type: "button", click: () => form.reportValidity() && attempt(true) }, options.preview ? "Preview" : "Check");
+  const cancel = h("button", { type: "button", click: () => dialog.close() }, "Cancel");
+  const look = has("dry_run") && h("button", { type: "button", click: () => form.reportValidity() && attempt(true) }, hasPreview ? "Preview" : "Check");
 
   function update() {
-    const current = () => { try { return values(); } catch { return given; /* The input is incomplete. */ } };
     options.adapt?.(fields, current());
     const wanted = current();
     line.show(commandLine(action, wanted, known));
     // A plan belongs to the arguments for which it was shown.
-    if (planned && planned !== stringify(wanted)) { plan = planned = undefined; result.replaceChildren(); }
-    const lacksPlan = options.preview && planned !== stringify(wanted), lacksName = options.type && typed.value !== options.type;
+    if (planned && planned !== stringify(wanted)) { plan = planned = requested = undefined; result.replaceChildren(); }
+    const lacksPlan = hasPreview && planned !== stringify(wanted), lacksName = options.type && typed.value !== options.type;
     main.disabled = isBusy || !!lacksPlan || !!lacksName;
     if (look) look.disabled = isBusy;
+    clearTimeout(timer);
+    if (lacksPlan && !options.preview && !isBusy && requested !== stringify(wanted)) {
+      timer = setTimeout(() => dialog.open && form.checkValidity() && attempt(true), PAUSE);
+    }
   }
   async function attempt(isTrial) {
     isBusy = true;
     update();
+    // A plan is sent once. After a failure, the user has to request and read a new preview.
+    const confirmed = plan;
+    [plan, planned, requested] = [undefined, undefined, stringify(current())];
     try {
-      const wanted = values(), found = await run(name, { ...wanted, ...(isTrial ? first : plan ? { plan } : {}) });
+      const wanted = values(), found = await run(name, { ...wanted, ...(isTrial ? { dry_run: true } : hasPreview ? { plan: confirmed ?? "" } : {}) });
       if (isTrial) {
         [plan, planned] = [found.plan, stringify(wanted)];
-        result.replaceChildren((options.preview ?? options.checked)?.(found) ?? h("p", { class: "notice" }, "The change is valid. Nothing has been changed yet."));
+        result.replaceChildren(hasPreview ? h("div", {}, summary(found), options.preview?.(found))
+          : options.checked?.(found) ?? h("p", { class: "notice" }, "The change is valid. Nothing has been changed yet."));
       } else {
         dialog.close();
         say(options.message?.(found) ?? `Done: ${title}`);
@@ -93,12 +103,12 @@ export async function act(name, given = {}, options = {}) {
     h("h2", { id: "dialog-title" }, title), h("p", { class: "muted" }, options.description ?? action.description), options.before, h("div", { class: "inputs" }, Object.values(fields).map((one) => one.element)),
     typed && h("div", { class: "field" }, h("label", { for: "typed" }, "Type ", h("b", {}, options.type), " to confirm"), typed),
     result, action.command && options.command !== false && [h("h3", {}, "Command line"), line.element], permissions(action, given),
-    h("div", { class: "buttons" }, h("button", { type: "button", click: () => dialog.close() }, "Cancel"), look, main));
+    h("div", { class: "buttons" }, cancel, look, main));
   const dialog = h("dialog", { "aria-labelledby": "dialog-title", close: () => dialog.remove() }, form);
   document.body.append(dialog);
   update();
   dialog.showModal();
-  const focused = Object.values(fields).find((one) => !one.control.closest("[hidden]"))?.control ?? typed ?? main;
+  const focused = Object.values(fields).find((one) => !one.control.closest("[hidden]"))?.control ?? typed ?? (hasPreview ? cancel : main);
   focused.focus();
   // Scrolls a long text to its beginning.
   if (focused.tagName === "TEXTAREA") { focused.setSelectionRange(0, 0); focused.scrollTop = 0; }

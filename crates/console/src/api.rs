@@ -76,7 +76,8 @@ impl Api {
         let arguments = request::arguments(action, &named, given);
         let written = body.as_deref().unwrap_or_default();
         let audited = audit::audited(action, arguments.as_ref().ok());
-        let pending = auditor.begin((action.effect != Effect::Reads).then(|| audited.clone())).await;
+        let is_dry_run = arguments.as_ref().is_ok_and(|arguments| action.is_dry_run(arguments));
+        let pending = auditor.begin((action.effect != Effect::Reads && !is_dry_run).then(|| audited.clone())).await;
         let run = async {
             let Some(visitor) = &context.visitor else {
                 return act(&context, action, path, &query, written, arguments?).await;

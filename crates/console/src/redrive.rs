@@ -23,7 +23,7 @@ pub struct Redrive {
 impl Redrive {
     fn operation(&self) -> ottla_admin::redrive::Redrive {
         let Self { topic, to, origin, cause, group, from_beginning, budget } = self.clone();
-        ottla_admin::redrive::Redrive { topic, to, origin, cause, group, from_beginning, budget }
+        ottla_admin::redrive::Redrive { topic, to, origin, cause, group, from_beginning, budget, extent: None }
     }
 
     /// See [`ottla_admin::redrive::Redrive::count`].

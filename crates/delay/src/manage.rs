@@ -200,7 +200,11 @@ pub async fn delete(admin: &Admin, names: &Names, force: bool) -> Result<(), Err
     if is_listed { change_list(admin, subtract(), false).await } else { Ok(()) }
 }
 
-async fn check_empty(admin: &Admin, names: &Names) -> Result<(), Error> {
+/// Checks that no record waits.
+///
+/// # Errors
+/// When records wait or may wait.
+pub async fn check_empty(admin: &Admin, names: &Names) -> Result<(), Error> {
     let total = status::describe(admin, &names.target).await?.total;
     let is_offline = topics::require(admin, &names.waiting).await?.partitions.iter().any(|p| p.leader < 0);
     let reason = match total.waiting.saturating_add(total.unread) {

@@ -57,7 +57,7 @@ impl Client {
     }
 
     /// The data of a call that must succeed.
-    fn get(&mut self, tool: &str, arguments: Value) -> Value {
+    pub(crate) fn get(&mut self, tool: &str, arguments: Value) -> Value {
         let mut result = self.call(tool, arguments);
         assert_eq!(result["isError"], false, "{tool}: {result}");
         result["structuredContent"].take()

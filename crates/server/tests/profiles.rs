@@ -260,11 +260,11 @@ fn a_terminal_is_asked_even_if_the_output_is_redirected() {
     }
     with_node(&[], |node| async move {
         let (user, broker) = (User::new(), node.server.address());
-        user.ok(&format!("ottla profile create p -b {broker} --schema-registry http://{broker}"));
+        user.ok(&format!("ottla profile create p -b {broker} --connect http://{broker}"));
         user.ok("ottla topic create first second --profile p");
         let typed = |answer: &str, command: &str| at_shell(answer, &format!("ottla {command} --profile p > log 2>&1"));
         let commands = "topic delete first,topic delete first < /dev/tty,topic delete-records first,group delete g,\
-                        user remove u,acl remove u read first,schema delete s,quota remove producer_byte_rate --user u,\
+                        user remove u,acl remove u read first,connector stop c,quota remove producer_byte_rate --user u,\
                         group reset-offsets g -t first --to-latest --execute,redrive first --execute,\
                         cluster quorum remove 1 --execute,cluster replicate -r 1 --lower --execute,\
                         topic alter first --set retention.ms=1,topic alter first --set retention.bytes=1GiB,\
@@ -284,7 +284,7 @@ fn a_terminal_is_asked_even_if_the_output_is_redirected() {
             assert!(!user.ok(&typed("n", command)).contains("[y/N]"), "{command}");
         }
         assert!(user.ok("ottla topic alter first -p 4 --profile p").contains("keys now map to other partitions"));
-        user.fails(&typed("n", "schema delete orders-value"), "orders-value");
+        user.fails(&typed("n", "connector stop orders-sink"), "orders-sink");
         let listed = user.ok("ottla profile use p && script -qec 'ottla topic list' /dev/null");
         assert!(listed.contains("using profile p"), "{listed}");
         user.ok(&typed("y", "topic delete first"));
@@ -300,14 +300,14 @@ fn a_script_at_a_terminal_is_asked_only_by_commands_that_have_always_asked() {
     }
     with_node(&[], |node| async move {
         let (user, broker) = (User::new(), node.server.address());
-        user.ok(&format!("ottla profile create p -b {broker} --schema-registry http://{broker} --use"));
+        user.ok(&format!("ottla profile create p -b {broker} --connect http://{broker} --use"));
         user.ok(&format!("ottla profile create q -b {broker}"));
         user.ok("ottla topic create t && ottla quota set producer_byte_rate=1000 --user u");
         for command in [
             "topic delete t",
             "topic delete-records t",
             "group delete g",
-            "schema delete s",
+            "connector stop c",
             "link delete l",
             "profile delete q",
         ] {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use serde_json::{Value, json};
 
+use super::preview::Previewing;
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Parameter};
 use crate::scope::Scope;
@@ -96,6 +97,10 @@ pub struct Action {
     pub command: &'static str,
     /// Whether the command is generated from this entry.
     pub is_listed_command: bool,
+    /// Whether a call without a `plan` is a dry run.
+    pub requires_plan: bool,
+    /// The function that finds what the action would destroy. Its arguments always have `dry_run`.
+    pub(super) preview: Option<fn(Arc<Scope>, Arguments) -> Previewing>,
     /// The function that runs the action. `None` if the console or the command line has a separate function.
     pub run: Option<fn(Arc<Scope>, Arguments) -> Work>,
 }
@@ -113,6 +118,8 @@ impl Action {
         route: "",
         command: "",
         is_listed_command: false,
+        requires_plan: false,
+        preview: None,
         run: None,
     };
 

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::action::{Action, Effect, cluster};
 use super::configs::{self, DRY_RUN, SET, UNSET};
-use super::{hidden_topics, storage};
+use super::preview::{PLAN, Preview};
+use super::{config_previews, hidden_topics, storage};
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may, must};
 use crate::scope::Scope;
@@ -81,10 +82,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Change the configuration of a broker",
         description: "Sets properties on a running broker, or resets them to the values in its properties file.",
         effect: Effect::Destroys,
-        parameters: &[BROKER, SET, UNSET, DRY_RUN],
+        parameters: &[BROKER, SET, UNSET, DRY_RUN, PLAN],
         needs: &[cluster(Operation::AlterConfigs)],
         route: "POST /brokers/{broker}/configs",
         command: "ottla kafka-configs --alter --entity-type=brokers --entity-name={broker} --add-config={set,} --delete-config={unset,}",
+        preview: Some(|scope, arguments| Box::pin(preview_alter_config(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(alter_config(scope, arguments))),
         ..Action::READS
     },
@@ -154,6 +156,10 @@ async fn config(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault>
     let own = scope.host().filter(|host| host.node_id() == Some(id));
     let origins = own.map(|host| host.config_origins()).unwrap_or_default();
     configs::of_broker(&scope.admin()?, id, &origins).await
+}
+
+async fn preview_alter_config(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    config_previews::preview(&scope, ConfigResource::Broker(Some(broker(&arguments))), &arguments).await
 }
 
 async fn alter_config(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

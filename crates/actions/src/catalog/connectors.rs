@@ -5,12 +5,15 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use hyper::{Method, StatusCode};
+use ottla_admin::units::count;
 use ottla_client::admin::acl::Operation;
 use ottla_config::secrets::{HIDDEN, Passwords, Secrets, plugin_classes};
 use ottla_http::{ApiError as _, path_segment};
 use serde_json::{Map, Value, json};
 
 use super::action::{Action, CHECK_CONNECTOR, Effect, Server};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview};
 use super::sink_topics::{self, Cluster};
 use super::topics::CONTAINS;
 use crate::fault::Fault;
@@ -72,9 +75,16 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Create a connector, or change its configuration",
         description: "Creates a connector, or replaces the configuration of an existing one.",
         effect: Effect::Destroys,
-        parameters: &[CONNECTOR, CONFIG, may("create_only", Kind::Flag, "Fail if the connector already exists")],
+        parameters: &[
+            CONNECTOR,
+            CONFIG,
+            may("create_only", Kind::Flag, "Fail if the connector already exists"),
+            DRY_RUN,
+            PLAN,
+        ],
         route: "POST /connectors/{connector}",
         command: "ottla connector configure {connector} --config={config} --create-only={create_only}",
+        preview: Some(|scope, arguments| Box::pin(preview_configure(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(configure(scope, arguments))),
         ..CONNECT
     },
@@ -131,9 +141,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Change the offsets of a connector",
         description: "Sets offsets of a stopped connector: a list of objects with `partition` and `offset`, as returned when describing the connector. A null offset deletes the stored offset.",
         effect: Effect::Destroys,
-        parameters: &[CONNECTOR, must("offsets", Kind::Document, "List of offsets in JSON")],
+        parameters: &[CONNECTOR, must("offsets", Kind::Document, "List of offsets in JSON"), DRY_RUN, PLAN],
         route: "POST /connectors/{connector}/offsets",
         command: "ottla connector set-offsets {connector} --offsets={offsets}",
+        preview: Some(|scope, arguments| Box::pin(preview_offsets(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(alter_offsets(scope, arguments))),
         ..CONNECT
     },
@@ -142,9 +153,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Delete the offsets of a connector",
         description: "Deletes all stored offsets of a stopped connector. It then starts like a new connector.",
         effect: Effect::Destroys,
-        parameters: &[CONNECTOR],
+        parameters: &[CONNECTOR, DRY_RUN, PLAN],
         route: "POST /connectors/{connector}/forget-offsets",
         command: "ottla connector forget-offsets {connector}",
+        preview: Some(|scope, arguments| Box::pin(preview_offsets(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(forget_offsets(scope, arguments))),
         ..CONNECT
     },
@@ -153,9 +165,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Delete a connector",
         description: "Deletes a connector. Its topics and offsets are kept.",
         effect: Effect::Destroys,
-        parameters: &[CONNECTOR],
+        parameters: &[CONNECTOR, DRY_RUN, PLAN],
         route: "POST /connectors/{connector}/delete",
         command: "ottla connector delete {connector}",
+        preview: Some(|scope, arguments| Box::pin(preview_delete(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(delete(scope, arguments))),
         ..CONNECT
     },
@@ -215,6 +228,11 @@ async fn sees_secrets(scope: &Scope) -> Result<bool, Fault> {
         // Users who may change the configuration must not get it without its passwords.
         Err(fault) => Err(fault),
     }
+}
+
+fn texts(config: &Value) -> BTreeMap<String, String> {
+    let properties = config.as_object().into_iter().flatten();
+    properties.map(|(name, value)| (name.clone(), value.as_str().unwrap_or_default().to_owned())).collect()
 }
 
 /// The secrets of a configuration, and the plugins whose property types the worker did not return.
@@ -294,9 +312,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
             Cluster::Unknown => {}
         }
     }
-    let texts = config.as_object().into_iter().flatten();
-    let texts = texts.map(|(name, value)| (name.clone(), value.as_str().unwrap_or_default().to_owned())).collect();
-    let (secrets, unknown_plugins) = secrets(Some(&worker), &texts).await;
+    let (secrets, unknown_plugins) = secrets(Some(&worker), &texts(&config)).await;
     redact(&mut status, &secrets);
     if !sees_secrets(&scope).await? {
         config = without_secrets(&config, &secrets);
@@ -354,6 +370,31 @@ async fn check(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
     Ok(json!({ "class": class, "errors": checked["error_count"], "properties": properties }))
 }
 
+/// The stored configuration of a connector without its secrets, and those secrets.
+async fn stored(worker: &Asking, arguments: &Arguments) -> Result<(Value, Secrets), Fault> {
+    let info = worker.get(&path(arguments)).await?;
+    let (secrets, _) = secrets(Some(worker), &texts(&info["config"])).await;
+    Ok((without_secrets(&info["config"], &secrets), secrets))
+}
+
+async fn preview_configure(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (worker, name) = (worker(&scope, Operation::Alter).await?, arguments.required(CONNECTOR.name()));
+    let config = match stored(&worker, &arguments).await {
+        Err(fault) if fault.is_missing() => {
+            return Ok(Preview::default().saying([format!("Creates connector {name}.")]));
+        }
+        found => found?.0,
+    };
+    if arguments.flag("create_only") {
+        return Err(Fault::new(StatusCode::CONFLICT, format!("connector {name} already exists")));
+    }
+    let new = BTreeMap::from_iter(arguments.map(CONFIG.name()));
+    let removed = Vec::from_iter(texts(&config).into_keys().filter(|key| key != "name" && !new.contains_key(key)));
+    Ok(Preview::of(config)
+        .saying([format!("Replaces the configuration of connector {name}.")])
+        .saying((!removed.is_empty()).then(|| format!("Removes {}.", removed.join(", ")))))
+}
+
 async fn configure(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let config: Map<String, Value> = arguments.map(CONFIG.name()).into_iter().map(|(k, v)| (k, v.into())).collect();
     if let Some((name, _)) = config.iter().find(|(_, value)| **value == HIDDEN) {
@@ -396,6 +437,22 @@ async fn restart(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault
     Ok(json!({ "connector": arguments.required(CONNECTOR.name()), "done": "restart" }))
 }
 
+async fn preview_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (worker, name) = (worker(&scope, Operation::Alter).await?, arguments.required(CONNECTOR.name()));
+    let (config, secrets) = stored(&worker, &arguments).await?;
+    let mut found = worker.get(&format!("{}/offsets", path(&arguments))).await?;
+    redact(&mut found, &secrets);
+    // Workers return the offsets in any order.
+    let mut offsets = found["offsets"].as_array().cloned().unwrap_or_default();
+    offsets.sort_by_cached_key(Value::to_string);
+    let partitions = count(offsets.len(), "partition");
+    let sentence = match arguments.text("offsets") {
+        Some(_) => format!("Sets the given offsets of connector {name}, which has offsets in {partitions}."),
+        None => format!("Deletes the offsets of connector {name} in {partitions}."),
+    };
+    Ok(Preview::of((config, offsets)).saying([sentence]))
+}
+
 async fn alter_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let offsets: Value = serde_json::from_str(&arguments.required("offsets"))
         .map_err(|error| Fault::invalid(format!("the offsets are not valid JSON: {error}")))?;
@@ -405,6 +462,12 @@ async fn alter_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Value,
 
 async fn forget_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     worker(&scope, Operation::Alter).await?.send(Method::DELETE, &format!("{}/offsets", path(&arguments)), None).await
+}
+
+async fn preview_delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (config, _) = stored(&worker(&scope, Operation::Alter).await?, &arguments).await?;
+    let (name, class) = (arguments.required(CONNECTOR.name()), config["connector.class"].as_str().unwrap_or_default());
+    Ok(Preview::of(&config).saying([format!("Deletes connector {name} of class {class}, and its configuration.")]))
 }
 
 async fn delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

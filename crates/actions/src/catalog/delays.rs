@@ -1,13 +1,21 @@
 //! Delayed delivery: lists, creates, pauses and deletes waiting topics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_admin::report;
+use ottla_admin::units::count;
+use ottla_client::Admin;
+use ottla_client::admin::OffsetSpec;
 use ottla_client::admin::acl::{Operation, ResourceType};
+use ottla_client::cluster::TopicView;
 use ottla_delay::manage::{self, Options};
 use ottla_delay::{Error, Names, status, times};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, cluster};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview};
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may, must};
 use crate::scope::Scope;
@@ -101,7 +109,7 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Delete a waiting topic",
         description: "The target and the dead-letter topic remain.",
         effect: Effect::Destroys,
-        parameters: &[TARGET, may("force", Kind::Flag, "Discard records that are still waiting")],
+        parameters: &[TARGET, may("force", Kind::Flag, "Discard records that are still waiting"), DRY_RUN, PLAN],
         needs: &[
             cluster(Operation::Alter),
             cluster(Operation::AlterConfigs),
@@ -110,6 +118,7 @@ pub(super) const ACTIONS: &[Action] = &[
         route: "POST /delays/{topic}/delete",
         command: "ottla delay delete {topic} --force={force}",
         is_listed_command: true,
+        preview: Some(|scope, arguments| Box::pin(preview_delete(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(delete(scope, arguments))),
         ..Action::READS
     },
@@ -160,6 +169,52 @@ async fn resume(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault>
     let names = Names::of(&arguments.required(TARGET.name()))?;
     manage::resume(&scope.admin()?, &names).await?;
     Ok(json!({ "resumed": names.waiting }))
+}
+
+/// The deliveries that are lost with a topic.
+#[derive(Default)]
+pub(super) struct Pending {
+    /// The end offsets of a waiting topic, which change with each new delivery.
+    pub(super) ends: BTreeMap<i32, i64>,
+    /// A sentence, if records wait.
+    pub(super) loss: Option<String>,
+}
+
+impl Pending {
+    pub(super) async fn of(admin: &Admin, topic: &TopicView) -> Result<Self, Fault> {
+        let Some(Names { target, .. }) = Names::of_waiting(&topic.name) else { return Ok(Self::default()) };
+        // The ends are read first, so that the count includes all records before them.
+        let ends = report::offsets(admin, topic, OffsetSpec::Latest).await?;
+        let status = status::describe(admin, &target).await?;
+        let is_known = status.settings.is_some() && ends.len() == topic.partitions.len();
+        let records = match status.total.waiting.saturating_add(status.total.unread) {
+            _ if !is_known => Some("Any records".to_owned()),
+            0 => None,
+            records => Some(format!("Up to {}", count(records as usize, "record"))),
+        };
+        Ok(Self {
+            ends,
+            loss: records.map(|records| format!("{records} waiting for delivery to {target} will be lost.")),
+        })
+    }
+}
+
+async fn preview_delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (admin, names) = (scope.admin()?, Names::of(&arguments.required(TARGET.name()))?);
+    let topic = match report::view(&admin, &names.waiting).await.map_err(Fault::from) {
+        Err(fault) if fault.is_missing() => {
+            let sentence = format!("Ends delayed delivery to {}, whose waiting topic does not exist.", names.target);
+            return Ok(Preview::default().saying([sentence]));
+        }
+        found => found?,
+    };
+    if !arguments.flag("force") {
+        manage::check_empty(&admin, &names).await?;
+    }
+    let pending = Pending::of(&admin, &topic).await?;
+    Ok(Preview::of((topic.id.to_string(), &pending.ends))
+        .saying([format!("Deletes the waiting topic {}.", names.waiting)])
+        .saying(pending.loss))
 }
 
 async fn delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

@@ -5,15 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use ottla_admin::explain::delay::group_purpose;
 use ottla_admin::offsets::{self, Plan, Position};
 use ottla_admin::report::{self, GroupList, GroupPage};
+use ottla_admin::units::count;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::admin::{ConfigResource, DescribedMember};
-use ottla_client::{Error, ErrorCode};
+use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, group};
+use super::config_previews;
 use super::configs::{self, DRY_RUN, SET, UNSET};
+use super::preview::{PLAN, Preview, bounds, outdated, topic_ids, understood_time};
 use super::topics::{CONTAINS, DESCENDING, LIMIT, SKIP};
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may, must};
@@ -81,10 +85,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Change the configuration of a group",
         description: "Sets group properties, or resets them to the broker defaults.",
         effect: Effect::Destroys,
-        parameters: &[GROUP, SET, UNSET, DRY_RUN],
+        parameters: &[GROUP, SET, UNSET, DRY_RUN, PLAN],
         needs: &[group(Operation::AlterConfigs)],
         route: "POST /groups/{group}/configs",
         command: "ottla kafka-configs --alter --entity-type=groups --entity-name={group} --add-config={set,} --delete-config={unset,}",
+        preview: Some(|scope, arguments| Box::pin(preview_alter_config(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(alter_config(scope, arguments))),
         ..Action::READS
     },
@@ -105,12 +110,15 @@ pub(super) const ACTIONS: &[Action] = &[
                 "Number of records to shift by for to=shift; negative values shift backward",
             ),
             may("topics", Kind::Texts, "Topics, or TOPIC:PARTITION; defaults to all topics with committed offsets"),
-            may("plan", Kind::Text, "The `plan` returned by the first call, to execute it"),
+            DRY_RUN,
+            PLAN,
         ],
         needs: &[group(Operation::Read), READ_TOPICS],
         route: "POST /groups/{group}/offsets",
         command: "ottla group reset-offsets {group} --to-earliest={to:earliest} --to-latest={to:latest} --to-offset={offset} \
                   --to-timestamp={time} --shift-by={shift} --topic={topics} --execute",
+        requires_plan: true,
+        preview: Some(|scope, arguments| Box::pin(preview_reset(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(reset(scope, arguments))),
         ..Action::READS
     },
@@ -119,11 +127,12 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Delete committed offsets of a group",
         description: "Deletes the committed offsets of topics that no member is consuming. The group then starts like a new group on these topics.",
         effect: Effect::Destroys,
-        parameters: &[GROUP, must("topics", Kind::Texts, "Topics, or TOPIC:PARTITION")],
+        parameters: &[GROUP, must("topics", Kind::Texts, "Topics, or TOPIC:PARTITION"), DRY_RUN, PLAN],
         needs: &[group(Operation::Delete), READ_TOPICS],
         route: "POST /groups/{group}/delete-offsets",
         command: "ottla group delete-offsets {group} --topics={topics}",
         is_listed_command: true,
+        preview: Some(|scope, arguments| Box::pin(preview_delete_offsets(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(delete_offsets(scope, arguments))),
         ..Action::READS
     },
@@ -132,11 +141,12 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Remove members of a group",
         description: "Removes members without waiting for their sessions to expire. A member that is still running will rejoin.",
         effect: Effect::Destroys,
-        parameters: &[GROUP, may("members", Kind::Texts, "Member IDs; all members if omitted")],
+        parameters: &[GROUP, may("members", Kind::Texts, "Member IDs; all members if omitted"), DRY_RUN, PLAN],
         needs: &[group(Operation::Read)],
         route: "POST /groups/{group}/remove-members",
         command: "ottla group remove-members {group} --members={members}",
         is_listed_command: true,
+        preview: Some(|scope, arguments| Box::pin(preview_remove_members(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(remove_members(scope, arguments))),
         ..Action::READS
     },
@@ -145,10 +155,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Delete a group",
         description: "Deletes an empty group and its committed offsets.",
         effect: Effect::Destroys,
-        parameters: &[GROUP],
+        parameters: &[GROUP, DRY_RUN, PLAN],
         needs: &[group(Operation::Delete)],
         route: "POST /groups/{group}/delete",
         command: "ottla group delete {group} --yes",
+        preview: Some(|scope, arguments| Box::pin(preview_delete(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(delete(scope, arguments))),
         ..Action::READS
     },
@@ -242,6 +253,10 @@ async fn config(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault>
     configs::of_group(&scope.admin()?, &arguments.required(GROUP.name())).await
 }
 
+async fn preview_alter_config(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    config_previews::preview(&scope, ConfigResource::Group(arguments.required(GROUP.name())), &arguments).await
+}
+
 async fn alter_config(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     configs::alter(&scope.admin()?, &ConfigResource::Group(arguments.required(GROUP.name())), &arguments).await
 }
@@ -258,45 +273,117 @@ fn position(arguments: &Arguments) -> Result<Position, Fault> {
     })
 }
 
-async fn reset(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+/// The sentence about a group that stores the state of a service.
+fn purpose(group: &str) -> Option<String> {
+    group_purpose(group).map(|purpose| format!("Warning: {purpose}."))
+}
+
+async fn preview_reset(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
     let (admin, id, position) = (scope.admin()?, arguments.required(GROUP.name()), position(&arguments)?);
     let plan = Plan::new(&admin, &id, &arguments.texts("topics"), position).await?;
-    let (name, given) = (plan.name(&id, position), arguments.text("plan"));
-    if let Some(given) = &given {
-        if *given != name {
-            return Err(Fault::invalid(
-                "the committed offsets have changed since the plan was made: request a new plan",
-            ));
-        }
-        plan.execute(&admin, &id).await?;
-    }
+    let ids = topic_ids(&admin, plan.moves.iter().map(|m| m.topic.clone()).collect()).await?;
+    // Members keep committing, and the coordinator's refusal names that cause.
+    let committed =
+        (!plan.has_members).then(|| Vec::from_iter(plan.moves.iter().map(|m| (&m.topic, m.partition, m.from))));
+    let time = understood_time(&arguments).filter(|_| matches!(position, Position::Time(_)));
+    let to = time.as_ref().map(|time| format!(" to the first record at or after {time}")).unwrap_or_default();
     let warning = plan.warning(position);
-    Ok(json!({ "group": id, "moves": plan.moves, "plan": name, "executed": given.is_some(), "warning": warning }))
+    Ok(Preview::of((ids, committed))
+        .saying([format!("Resets the offsets of group {id} in {}{to}.", count(plan.moves.len(), "partition"))])
+        .saying(
+            plan.has_members
+                .then(|| "The reset fails while the group has members: stop its consumers first.".to_owned()),
+        )
+        .saying(warning.as_ref().map(|warning| format!("Warning: {warning}.")))
+        .saying(purpose(&id))
+        .showing(json!({ "group": id, "moves": plan.moves, "time": time, "warning": warning }))
+        .within(Vec::from_iter(plan.moves.iter().map(|m| m.to))))
+}
+
+async fn reset(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+    let (admin, id, position) = (scope.admin()?, arguments.required(GROUP.name()), position(&arguments)?);
+    let mut plan = Plan::new(&admin, &id, &arguments.texts("topics"), position).await?;
+    let previewed: Vec<i64> = bounds(&arguments)?.ok_or_else(outdated)?;
+    let partitions = Vec::from_iter(plan.moves.iter().map(|m| TopicPartition::new(m.topic.as_str(), m.partition)));
+    let ranges = offsets::log_ranges(&admin, &partitions).await?;
+    // With an offset outside the log, a consumer would start at its auto.offset.reset instead.
+    let is_in_log = previewed.iter().zip(&ranges).all(|(to, (start, end))| (start..=end).contains(&to));
+    if previewed.len() != ranges.len() || !is_in_log {
+        return Err(outdated());
+    }
+    plan.moves.iter_mut().zip(previewed).for_each(|(planned, to)| planned.to = to);
+    plan.execute(&admin, &id).await?;
+    let (warning, given) = (plan.warning(position), arguments.text(PLAN.name()));
+    Ok(json!({ "group": id, "moves": plan.moves, "plan": given, "executed": true, "warning": warning }))
+}
+
+/// The committed offsets of the partitions that `topics` names.
+async fn named_offsets(admin: &Admin, arguments: &Arguments) -> Result<BTreeMap<TopicPartition, i64>, Fault> {
+    let id = arguments.required(GROUP.name());
+    let named: BTreeSet<_> = offsets::partitions(admin, &arguments.texts("topics")).await?.into_iter().collect();
+    let mut committed = offsets::committed(admin, &id, false).await?;
+    committed.retain(|tp, _| named.contains(tp));
+    if committed.is_empty() {
+        return Err(Fault::invalid(format!("group {id} has no committed offsets for these partitions")));
+    }
+    Ok(committed)
+}
+
+/// A preview of deleting committed offsets. `what` begins its sentence.
+fn losing(group: &str, what: &str, committed: &BTreeMap<TopicPartition, i64>) -> Preview {
+    let topics = Vec::from_iter(BTreeSet::from_iter(committed.keys().map(|tp| &*tp.topic)));
+    let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
+    Preview::of(Vec::from_iter(committed.iter().map(|(tp, offset)| (tp.to_string(), offset))))
+        .saying([format!("{what} in {}{of}.", count(committed.len(), "partition"))])
+        .saying(purpose(group))
+}
+
+async fn preview_delete_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (admin, id) = (scope.admin()?, arguments.required(GROUP.name()));
+    Ok(losing(&id, &format!("Deletes the offsets of group {id}"), &named_offsets(&admin, &arguments).await?))
 }
 
 async fn delete_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, id) = (scope.admin()?, arguments.required(GROUP.name()));
-    let named: BTreeSet<_> = offsets::partitions(&admin, &arguments.texts("topics")).await?.into_iter().collect();
-    let committed = admin.group_offsets(&id).await?;
-    let deleted: BTreeSet<_> = named.into_iter().filter(|tp| committed.contains_key(tp)).collect();
-    if deleted.is_empty() {
-        return Err(Fault::invalid(format!("group {id} has no committed offsets for these partitions")));
-    }
+    let deleted: BTreeSet<_> = named_offsets(&admin, &arguments).await?.into_keys().collect();
     admin.delete_group_offsets(&id, &deleted).await?;
     let partitions: Vec<String> = deleted.iter().map(ToString::to_string).collect();
     Ok(json!({ "group": id, "partitions": partitions, "deleted": true }))
 }
 
-async fn remove_members(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-    let (admin, id, wanted) = (scope.admin()?, arguments.required(GROUP.name()), arguments.texts("members"));
+/// The members that `members` names, or all.
+async fn named_members(admin: &Admin, arguments: &Arguments) -> Result<Vec<DescribedMember>, Fault> {
+    let (id, wanted) = (arguments.required(GROUP.name()), arguments.texts("members"));
     let mut members = admin.describe_group(&id).await?.members;
     members.retain(|member| wanted.is_empty() || wanted.contains(&member.id));
     if members.len() < wanted.len() || members.is_empty() {
         return Err(Fault::invalid(format!("group {id} has no such member")));
     }
+    Ok(members)
+}
+
+async fn preview_remove_members(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let members = named_members(&scope.admin()?, &arguments).await?;
+    let sentence = |member: &DescribedMember| format!("Removes member {} on {}.", member.id, member.client_host);
+    Ok(Preview::of(BTreeSet::from_iter(members.iter().map(|member| &member.id))).saying(members.iter().map(sentence)))
+}
+
+async fn remove_members(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+    let (admin, id) = (scope.admin()?, arguments.required(GROUP.name()));
+    let members = named_members(&admin, &arguments).await?;
     admin.remove_members(&id, &members).await?;
     let removed: Vec<&str> = members.iter().map(|member| member.id.as_str()).collect();
     Ok(json!({ "group": id, "members": removed, "removed": true }))
+}
+
+async fn preview_delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (admin, id) = (scope.admin()?, arguments.required(GROUP.name()));
+    let group = admin.describe_group(&id).await?;
+    if !group.members.is_empty() {
+        return Err(Fault::invalid(format!("group {id} has members: stop its consumers first")));
+    }
+    let committed = offsets::committed(&admin, &id, group.is_share()).await?;
+    Ok(losing(&id, &format!("Deletes group {id} and its offsets"), &committed))
 }
 
 async fn delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

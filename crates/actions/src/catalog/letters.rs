@@ -10,7 +10,9 @@ use ottla_client::admin::acl::{Operation, ResourceType};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, topic};
+use super::configs::DRY_RUN;
 use super::connectors;
+use super::preview::{PLAN, Preview, bounds};
 use super::topics::TOPIC;
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may};
@@ -62,7 +64,7 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Write dead letters back",
         description: "Writes each record once to its source topic.",
         effect: Effect::Destroys,
-        parameters: &[TOPIC, FILTERS[0], FILTERS[1], FILTERS[2], FILTERS[3]],
+        parameters: &[TOPIC, FILTERS[0], FILTERS[1], FILTERS[2], FILTERS[3], DRY_RUN, PLAN],
         needs: &[
             topic(Operation::Read),
             Need { operation: Operation::Write, resource: ResourceType::Topic, name: "" },
@@ -70,6 +72,7 @@ pub(super) const ACTIONS: &[Action] = &[
         ],
         route: "POST /dead-letters/{topic}",
         command: "ottla redrive {topic} --to={to} --origin={origin} --cause={cause} --from-beginning={from_beginning} --execute",
+        preview: Some(|scope, arguments| Box::pin(preview(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(write_back(scope, arguments))),
         ..Action::READS
     },
@@ -108,6 +111,7 @@ fn redrive(arguments: &Arguments, budget: Duration) -> Redrive {
         group: None,
         from_beginning: arguments.flag("from_beginning"),
         budget: Some(budget),
+        extent: None,
     }
 }
 
@@ -127,8 +131,21 @@ async fn count(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
     Ok(shown(&redrive.topic, &redrive.count(&Clients::of(&scope.admin()?)).await?))
 }
 
+async fn preview(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    // The redrive checks the extent itself, and counting again would use up its time.
+    if arguments.text(PLAN.name()).is_some() {
+        return Ok(Preview::default());
+    }
+    let (mut redrive, clients) = (redrive(&arguments, COUNTING), Clients::of(&scope.admin()?));
+    redrive.extent = Some(redrive.extent(&clients).await?);
+    let counted = redrive.count(&clients).await?;
+    let shown = shown(&redrive.topic, &counted);
+    Ok(Preview::default().saying([redrive.summary(&counted)]).showing(shown).within(&redrive.extent))
+}
+
 async fn write_back(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-    let (redrive, mut notes) = (redrive(&arguments, WRITING), Vec::new());
+    let redrive = Redrive { extent: bounds(&arguments)?, ..redrive(&arguments, WRITING) };
+    let mut notes = Vec::new();
     // Each dead letter can cause a note, so their number is limited.
     let mut note = |text: &str| {
         if notes.len() < 20 {

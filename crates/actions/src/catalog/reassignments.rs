@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_admin::units::count;
 use ottla_balance::placement::Move;
 use ottla_balance::reassign::{self, Proposal};
 use ottla_balance::{hidden_topics, throttle};
@@ -15,6 +16,8 @@ use serde_json::{Value, json};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::action::{Action, Effect, cluster, topic};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview, bounds, outdated, topic_ids};
 use super::topics::TOPIC;
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, may};
@@ -52,11 +55,14 @@ pub(super) const ACTIONS: &[Action] = &[
             may("replication_factor", Kind::Number(1, 32_767), "New replication factor"),
             may("brokers", Kind::Texts, "IDs of the brokers to place replicas on; defaults to all active brokers"),
             may("throttle", Kind::Number(1, i64::MAX), "Replication throttle per broker, in bytes per second"),
-            may("plan", Kind::Text, "The `plan` returned by the first call, to execute it"),
+            DRY_RUN,
+            PLAN,
         ],
         needs: &[topic(Operation::DescribeConfigs), cluster(Operation::Alter), cluster(Operation::DescribeConfigs)],
         route: "POST /topics/{topic}/reassignments",
         command: "ottla cluster reassign {topic} --replication-factor={replication_factor} --brokers={brokers,} --throttle={throttle} --execute",
+        requires_plan: true,
+        preview: Some(|scope, arguments| Box::pin(preview(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(run(scope, arguments))),
         ..Action::READS
     },
@@ -65,9 +71,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Cancel the reassignments of a topic",
         description: "Partitions that are still being reassigned return to their previous replicas. Completed partitions keep their new replicas.",
         effect: Effect::Destroys,
-        parameters: &[TOPIC],
+        parameters: &[TOPIC, DRY_RUN, PLAN],
         needs: &[cluster(Operation::Alter)],
         route: "POST /topics/{topic}/reassignments/cancel",
+        preview: Some(|scope, arguments| Box::pin(preview_cancel(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(cancel(scope, arguments))),
         ..Action::READS
     },
@@ -103,15 +110,14 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     Ok(shown.collect())
 }
 
-/// The content of `plan`: the topic, and the current and new replicas of each partition.
-type Plan = (String, Vec<(Vec<i32>, Vec<i32>)>);
+/// The current and new replicas of each partition.
+type Plan = Vec<(Vec<i32>, Vec<i32>)>;
 
 /// Replaces the proposed replicas with the previewed ones, or returns `None` if those no longer apply.
 ///
 /// A proposal depends on the sizes of partitions, so two proposals for a busy topic may differ.
-fn apply_plan(proposal: &mut Proposal, topic: &str, plan: &str) -> Option<()> {
-    let (name, previewed): Plan = serde_json::from_str(plan).ok()?;
-    if name != topic || previewed.len() != proposal.moves.len() {
+fn apply_plan(proposal: &mut Proposal, previewed: Plan) -> Option<()> {
+    if previewed.len() != proposal.moves.len() {
         return None;
     }
     for (planned, (from, to)) in proposal.moves.iter_mut().zip(previewed) {
@@ -140,42 +146,58 @@ async fn warnings(admin: &Admin, topic: &str, proposal: &Proposal) -> Result<Vec
     Ok(warnings)
 }
 
-async fn run(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-    let (admin, topic, given) = (scope.admin()?, arguments.required(TOPIC.name()), arguments.text("plan"));
+/// The proposal for the arguments, with the replicas of their plan if they have one.
+async fn propose(admin: &Admin, arguments: &Arguments) -> Result<Proposal, Fault> {
+    let topic = arguments.required(TOPIC.name());
     let ids: Result<Vec<i32>, _> = arguments.texts("brokers").iter().map(|id| id.trim().parse()).collect();
     let ids = ids.map_err(|_| Fault::invalid("`brokers`: expected a list of broker IDs"))?;
     let factor = arguments.number("replication_factor").and_then(|factor| usize::try_from(factor).ok());
-    if !in_progress(&admin, &topic).await?.is_empty() {
+    if !in_progress(admin, &topic).await?.is_empty() {
         return Err(Fault::invalid(format!("a reassignment of {topic} is in progress: wait for it, or cancel it")));
     }
-    let mut proposal = reassign::propose(&admin, std::slice::from_ref(&topic), &ids, factor).await.map_err(fault)?;
-    if given.as_ref().is_some_and(|plan| apply_plan(&mut proposal, &topic, plan).is_none()) {
-        return Err(Fault::invalid("replicas, brokers or arguments have changed since the preview: preview again"));
+    let mut proposal = reassign::propose(admin, std::slice::from_ref(&topic), &ids, factor).await.map_err(fault)?;
+    if let Some(plan) = bounds(arguments)? {
+        apply_plan(&mut proposal, plan).ok_or_else(outdated)?;
     }
-    let plan: Plan = (topic.clone(), proposal.moves.iter().map(|m| (m.from.clone(), m.to.clone())).collect());
-    let warnings = warnings(&admin, &topic, &proposal).await?;
+    Ok(proposal)
+}
+
+/// Checks a proposal, and returns its moves with their description.
+async fn checked(admin: &Admin, topic: &str, proposal: Proposal) -> Result<(Vec<Move>, Value), Fault> {
+    let warnings = warnings(admin, topic, &proposal).await?;
     let Proposal { layout, mut moves, .. } = proposal;
     moves.retain(|planned| planned.from != planned.to);
-    reassign::check_configs(&admin, &moves).await.map_err(fault)?;
-    if given.is_some() && !moves.is_empty() {
-        let refused = match arguments.number("throttle") {
-            Some(rate) => start_throttled(admin, topic.clone(), moves.clone(), rate).await?,
-            None => reassign::start(&admin, &moves).await?,
-        };
-        check_accepted(refused, moves.len())?;
-    }
+    reassign::check_configs(admin, &moves).await.map_err(fault)?;
     let shown = moves.iter().map(|planned| {
         let bytes = layout.bytes_to_copy(planned);
         json!({ "partition": planned.partition.partition, "from": planned.from, "to": planned.to, "bytes": bytes })
     });
-    Ok(json!({
-        "topic": topic,
-        "moves": shown.collect::<Value>(),
-        "brokers": layout.changes(&moves),
-        "warnings": warnings,
-        "plan": json!(plan).to_string(),
-        "executed": given.is_some(),
-    }))
+    let shown = json!({ "topic": topic, "moves": shown.collect::<Value>(), "brokers": layout.changes(&moves), "warnings": warnings });
+    Ok((moves, shown))
+}
+
+async fn preview(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (admin, topic) = (scope.admin()?, arguments.required(TOPIC.name()));
+    let proposal = propose(&admin, &arguments).await?;
+    let plan: Plan = proposal.moves.iter().map(|m| (m.from.clone(), m.to.clone())).collect();
+    let (moves, shown) = checked(&admin, &topic, proposal).await?;
+    let sentence = format!("Reassigns {} of topic {topic}.", count(moves.len(), "partition"));
+    Ok(Preview::of(topic_ids(&admin, vec![topic]).await?).saying([sentence]).showing(shown).within(plan))
+}
+
+async fn run(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+    let (admin, topic) = (scope.admin()?, arguments.required(TOPIC.name()));
+    let proposal = propose(&admin, &arguments).await?;
+    let (moves, mut shown) = checked(&admin, &topic, proposal).await?;
+    if !moves.is_empty() {
+        let refused = match arguments.number("throttle") {
+            Some(rate) => start_throttled(admin, topic, moves.clone(), rate).await?,
+            None => reassign::start(&admin, &moves).await?,
+        };
+        check_accepted(refused, moves.len())?;
+    }
+    (shown["plan"], shown["executed"]) = (arguments.text(PLAN.name()).into(), true.into());
+    Ok(shown)
 }
 
 /// Sets a throttle, starts the moves and later removes the throttle, in a task that outlives a cancelled request.
@@ -256,9 +278,27 @@ fn check_accepted(refused: Vec<Error>, total: usize) -> Result<(), Fault> {
     refused.into_iter().next().map_or(Ok(()), |first| Err(Fault::from(first).after(&summary)))
 }
 
+/// A reassignment in progress: its partition, and the replicas that it adds and removes.
+type Moving = (i32, Vec<i32>, Vec<i32>);
+
+async fn moving(admin: &Admin, topic: &str) -> Result<Vec<Moving>, Error> {
+    Ok(in_progress(admin, topic).await?.into_iter().map(|(tp, r)| (tp.partition, r.adding, r.removing)).collect())
+}
+
+async fn preview_cancel(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (admin, topic) = (scope.admin()?, arguments.required(TOPIC.name()));
+    let moving = moving(&admin, &topic).await?;
+    let sentence = format!("Cancels the reassignment of up to {} of topic {topic}.", count(moving.len(), "partition"));
+    Ok(Preview::of(topic_ids(&admin, vec![topic]).await?).saying([sentence]).within(moving))
+}
+
 async fn cancel(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, topic) = (scope.admin()?, arguments.required(TOPIC.name()));
-    let wanted: Vec<_> = in_progress(&admin, &topic).await?.into_keys().map(|partition| (partition, None)).collect();
+    let previewed: Option<BTreeSet<Moving>> = bounds(&arguments)?;
+    let mut moving = moving(&admin, &topic).await?;
+    moving.retain(|one| previewed.as_ref().is_none_or(|previewed| previewed.contains(one)));
+    let wanted =
+        Vec::from_iter(moving.iter().map(|(partition, ..)| (TopicPartition::new(topic.as_str(), *partition), None)));
     check_accepted(reassign::alter(&admin, &wanted).await?, wanted.len())?;
     Ok(json!({ "topic": topic, "cancelled": wanted.len() }))
 }

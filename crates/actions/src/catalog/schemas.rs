@@ -9,6 +9,8 @@ use ottla_http::path_segment;
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Server};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview};
 use super::topics::{CONTAINS, LIMIT, SKIP};
 use crate::difference;
 use crate::fault::Fault;
@@ -117,9 +119,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Set the compatibility level of a subject",
         description: "Sets the compatibility level of a subject.",
         effect: Effect::Destroys,
-        parameters: &[SUBJECT, LEVEL],
+        parameters: &[SUBJECT, LEVEL, DRY_RUN, PLAN],
         route: "POST /schemas/{subject}/level",
         command: "ottla schema set-level {subject} {level}",
+        preview: Some(|scope, arguments| Box::pin(preview_level(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(set_level(scope, arguments))),
         ..REGISTRY
     },
@@ -128,9 +131,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Set the global compatibility level",
         description: "Sets the compatibility level for subjects that do not override it.",
         effect: Effect::Destroys,
-        parameters: &[LEVEL],
+        parameters: &[LEVEL, DRY_RUN, PLAN],
         route: "POST /schema-level",
         command: "ottla schema set-default-level {level}",
+        preview: Some(|scope, arguments| Box::pin(preview_level(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(set_default_level(scope, arguments))),
         ..REGISTRY
     },
@@ -143,9 +147,12 @@ pub(super) const ACTIONS: &[Action] = &[
             SUBJECT,
             may("version", Kind::Number(1, 2_147_483_647), "Only this version"),
             may("permanent", Kind::Flag, "Permanently delete a soft-deleted subject or version"),
+            DRY_RUN,
+            PLAN,
         ],
         route: "POST /schemas/{subject}/delete",
         command: "ottla schema delete {subject} --version={version} --permanent={permanent}",
+        preview: Some(|scope, arguments| Box::pin(preview_delete(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(delete(scope, arguments))),
         ..REGISTRY
     },
@@ -335,6 +342,21 @@ async fn register(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     Ok(with_warnings(json!({ "subject": subject, "id": registered["id"], "version": version }), &registered))
 }
 
+async fn preview_level(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (registry, subject) = (registry(&scope, Operation::Alter).await?, arguments.text(SUBJECT.name()));
+    let own = match &subject {
+        Some(subject) => registry.find(&format!("/config/{}", path_segment(subject))).await?,
+        None => None,
+    };
+    let config = match own {
+        Some(own) => own,
+        None => registry.get("/config").await?,
+    };
+    let (old, new) = (config["compatibilityLevel"].as_str().unwrap_or("unknown"), arguments.required(LEVEL.name()));
+    let of = subject.map_or_else(|| "the registry".to_owned(), |subject| format!("subject {subject}"));
+    Ok(Preview::of(old).saying([format!("Changes the compatibility level of {of} from {old} to {new}.")]))
+}
+
 async fn set_level(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let subject = arguments.required(SUBJECT.name());
     put_level(&scope, &format!("/config/{}", path_segment(&subject)), &arguments).await
@@ -348,6 +370,27 @@ async fn put_level(scope: &Scope, path: &str, arguments: &Arguments) -> Result<V
     let level = json!({ "compatibility": arguments.required(LEVEL.name()) });
     let set = registry(scope, Operation::Alter).await?.send(Method::PUT, path, Some(&level)).await?;
     Ok(json!({ "level": set["compatibility"] }))
+}
+
+async fn preview_delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let registry = registry(&scope, Operation::Alter).await?;
+    let (subject, is_permanent) = (arguments.required(SUBJECT.name()), arguments.flag("permanent"));
+    let (path, only) = (format!("{}/versions", path(&subject)), arguments.number(VERSION.name()));
+    let selected = |versions: Value| {
+        let numbers = versions.as_array().into_iter().flatten().filter_map(Value::as_i64);
+        Vec::from_iter(numbers.filter(|number| only.is_none_or(|only| only == *number)))
+    };
+    if is_permanent && !selected(registry.find(&path).await?.unwrap_or_default()).is_empty() {
+        return Err(Fault::invalid(format!("subject {subject}: a permanent deletion must follow a soft deletion")));
+    }
+    let versions = selected(registry.get(&format!("{path}?deleted={is_permanent}")).await?);
+    let missing = || Fault::new(StatusCode::NOT_FOUND, format!("subject {subject} has no such version"));
+    // A subject that was deleted permanently starts at version 1 again, with other schemas.
+    let last = registry.get(&format!("{path}/{}?deleted={is_permanent}", versions.last().ok_or_else(missing)?)).await?;
+    let (verb, plural) = (if is_permanent { "Permanently deletes" } else { "Soft-deletes" }, versions.len() > 1);
+    let listed = Vec::from_iter(versions.iter().map(i64::to_string)).join(", ");
+    let sentence = format!("{verb} version{} {listed} of subject {subject}.", if plural { "s" } else { "" });
+    Ok(Preview::of((&versions, &last["id"])).saying([sentence]))
 }
 
 async fn delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

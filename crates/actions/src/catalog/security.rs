@@ -11,6 +11,8 @@ use ottla_client::admin::{ITERATIONS_MIN, QuotaEntity, ScramMechanism, Secret};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, cluster};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview};
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may, must};
 use crate::scope::Scope;
@@ -64,10 +66,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Remove an ACL",
         description: "Removes ACLs that were added with the same arguments.",
         effect: Effect::Destroys,
-        parameters: RULE,
+        parameters: &[RULE[0], RULE[1], RULE[2], RULE[3], RULE[4], RULE[5], DRY_RUN, PLAN],
         needs: &[cluster(Operation::Alter)],
         route: "POST /acls/remove",
         command: "ottla acl remove {principal} {operations,} {resource} --prefixed={prefixed} --deny={deny} --host={host}",
+        preview: Some(|scope, arguments| Box::pin(preview_remove(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(remove(scope, arguments))),
         ..Action::READS
     },
@@ -90,11 +93,14 @@ pub(super) const ACTIONS: &[Action] = &[
             USER,
             must("password", Kind::Secret, "Password"),
             may("mechanism", Kind::OneOf(&["SCRAM-SHA-256", "SCRAM-SHA-512"]), "Only this mechanism"),
+            DRY_RUN,
+            PLAN,
         ],
         needs: &[cluster(Operation::Alter)],
         route: "POST /users",
         // The command asks for the password, because other users of the machine can read the arguments of a process.
         command: "ottla user add {user} --mechanism={mechanism}",
+        preview: Some(|scope, arguments| Box::pin(preview_password(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(set_password(scope, arguments))),
         ..Action::READS
     },
@@ -103,10 +109,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Remove a user",
         description: "Removes all of a user's passwords. Existing connections stay open.",
         effect: Effect::Destroys,
-        parameters: &[USER],
+        parameters: &[USER, DRY_RUN, PLAN],
         needs: &[cluster(Operation::Alter)],
         route: "POST /users/{user}/remove",
         command: "ottla user remove {user}",
+        preview: Some(|scope, arguments| Box::pin(preview_remove_user(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(remove_user(scope, arguments))),
         ..Action::READS
     },
@@ -130,10 +137,13 @@ pub(super) const ACTIONS: &[Action] = &[
             QUOTA_USER,
             QUOTA_CLIENT,
             QUOTA_IP,
+            DRY_RUN,
+            PLAN,
         ],
         needs: &[cluster(Operation::AlterConfigs)],
         route: "POST /quotas",
         command: "ottla quota set {quotas} --user={user} --client-id={client_id} --ip={ip}",
+        preview: Some(|scope, arguments| Box::pin(preview_quotas(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(set_quotas(scope, arguments))),
         ..Action::READS
     },
@@ -147,10 +157,13 @@ pub(super) const ACTIONS: &[Action] = &[
             QUOTA_USER,
             QUOTA_CLIENT,
             QUOTA_IP,
+            DRY_RUN,
+            PLAN,
         ],
         needs: &[cluster(Operation::AlterConfigs)],
         route: "POST /quotas/remove",
         command: "ottla quota remove {names} --user={user} --client-id={client_id} --ip={ip}",
+        preview: Some(|scope, arguments| Box::pin(preview_quotas(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(remove_quotas(scope, arguments))),
         ..Action::READS
     },
@@ -191,6 +204,17 @@ fn with_warning(mut result: Value, warning: Option<String>) -> Value {
     result
 }
 
+async fn preview_remove(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (admin, mut found) = (scope.admin()?, Vec::new());
+    for acl in rule(&arguments)? {
+        found.extend(admin.describe_acls(&acl.to_filter()).await?);
+    }
+    if found.is_empty() {
+        return Err(Fault::new(StatusCode::NOT_FOUND, "there is no such ACL"));
+    }
+    Ok(Preview::of(shown(&found)).saying(found.iter().map(|acl| format!("Removes the ACL: {acl}."))))
+}
+
 async fn remove(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, mut removed) = (scope.admin()?, Vec::new());
     let acls = rule(&arguments)?;
@@ -209,6 +233,34 @@ async fn users(scope: Arc<Scope>) -> Result<Value, Fault> {
         json!({ "user": user, "credentials": credentials.iter().map(credential).collect::<Vec<_>>() })
     });
     Ok(users.collect())
+}
+
+/// The mechanisms and iterations of a user's passwords. Brokers reveal nothing else about them.
+async fn credentials(scope: &Scope, user: &str) -> Result<Vec<(&'static str, i32)>, Fault> {
+    let found = scope.admin()?.scram_users().await?.remove(user).unwrap_or_default();
+    let mut found = Vec::from_iter(found.into_iter().map(|(mechanism, iterations)| (mechanism.name(), iterations)));
+    found.sort_unstable();
+    Ok(found)
+}
+
+async fn preview_password(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let user = arguments.required(USER.name());
+    let found = credentials(&scope, &user).await?;
+    let verb = if found.is_empty() { "Adds" } else { "Replaces the password of the existing" };
+    Ok(Preview::of(found).saying([format!("{verb} user {user}.")]))
+}
+
+async fn preview_remove_user(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let user = arguments.required(USER.name());
+    let found = credentials(&scope, &user).await?;
+    if found.is_empty() {
+        return Err(Fault::new(StatusCode::NOT_FOUND, format!("user {user} does not exist")));
+    }
+    let mechanisms = Vec::from_iter(found.iter().map(|(mechanism, _)| *mechanism)).join(" and ");
+    let warning = security::broker_user_warning(&scope.admin()?, &user).await;
+    Ok(Preview::of(found)
+        .saying([format!("Removes the {mechanisms} credentials of user {user}.")])
+        .saying(warning.map(|warning| format!("Warning: {warning}."))))
 }
 
 async fn set_password(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -236,6 +288,21 @@ async fn quotas(scope: Arc<Scope>) -> Result<Value, Fault> {
 fn entity(arguments: &Arguments) -> Result<QuotaEntity, Fault> {
     security::quota_entity(arguments.text("user"), arguments.text("client_id"), arguments.text("ip"))
         .ok_or_else(|| Fault::invalid("a quota requires a user, a client ID or an IP address"))
+}
+
+async fn preview_quotas(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let entity = entity(&arguments)?;
+    let current = scope.admin()?.describe_client_quotas().await?.remove(&entity).unwrap_or_default();
+    let set = arguments.map("quotas").into_iter().map(|(name, value)| (name, Some(value)));
+    let changes = Vec::from_iter(set.chain(arguments.texts("names").into_iter().map(|name| (name, None))));
+    let sentence = |(name, new): &(String, Option<String>)| match (current.get(name), new) {
+        (Some(old), Some(new)) => format!("Changes {name} from {old} to {new}."),
+        (None, Some(new)) => format!("Sets {name} to {new}."),
+        (Some(old), None) => format!("Removes {name}={old}."),
+        (None, None) => format!("{name} is not set."),
+    };
+    let replaced = Vec::from_iter(changes.iter().map(|(name, _)| current.get(name)));
+    Ok(Preview::of(replaced).saying(changes.iter().map(sentence)))
 }
 
 async fn set_quotas(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

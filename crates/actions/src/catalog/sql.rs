@@ -1,5 +1,6 @@
 //! Statements and queries of a SQL server, with the addresses of ksqlDB.
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -12,6 +13,8 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::action::{Action, Effect, Server};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview, topic_ids};
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may, must};
 use crate::scope::Scope;
@@ -29,6 +32,8 @@ const MAX_ERROR: usize = 64 << 10;
 const LOST: &str = "\n{\"@type\":\"generic_error\",\"message\":\"The connection to the SQL server was lost, so the result is incomplete.\"}\n";
 /// Prefix of a statement that the server only checks.
 const EXPLAIN: &str = "EXPLAIN ";
+/// The statements whose results [`sql_definitions`] reads.
+pub const DESCRIBE_SOURCES: &str = "DESCRIBE STREAMS; DESCRIBE TABLES;";
 
 const SQL: Action = Action { server: Server::Sql, is_listed_command: true, ..Action::READS };
 
@@ -58,10 +63,16 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Run statements",
         description: "Runs statements in order and returns one result for each. For SELECT and PRINT, use the action that reads the rows of a query.",
         effect: Effect::Destroys,
-        parameters: &[must("statements", Kind::Document, "Statements, each terminated by a semicolon"), PROPERTIES],
+        parameters: &[
+            must("statements", Kind::Document, "Statements, each terminated by a semicolon"),
+            PROPERTIES,
+            DRY_RUN,
+            PLAN,
+        ],
         route: "POST /sql",
         command: "ottla sql --execute={statements}",
         is_listed_command: false,
+        preview: Some(|scope, arguments| Box::pin(preview_statements(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(execute(scope, arguments))),
         ..SQL
     },
@@ -125,9 +136,10 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Terminate a query",
         description: "Terminates a query permanently. Its stream or table keeps its rows.",
         effect: Effect::Destroys,
-        parameters: &[QUERY],
+        parameters: &[QUERY, DRY_RUN, PLAN],
         route: "POST /queries/{query}/terminate",
         command: "ottla query terminate {query}",
+        preview: Some(|scope, arguments| Box::pin(preview_terminate(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(change(scope, arguments, "TERMINATE"))),
         ..SQL
     },
@@ -237,6 +249,48 @@ async fn check(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
     let Some((line, column, cause)) = place(&error) else { return Ok(json!({ "valid": false, "message": error })) };
     let column = if line == 1 { column.saturating_sub(EXPLAIN.len()) } else { column };
     Ok(json!({ "valid": false, "line": line, "column": column, "message": cause }))
+}
+
+/// The streams, tables and views in the results of [`DESCRIBE_SOURCES`] by name, each with its topic, its statement and
+/// the queries that write to it.
+#[must_use]
+pub fn sql_definitions(results: &Value) -> BTreeMap<String, Value> {
+    let lists = results.as_array().into_iter().flatten().filter_map(|result| result["sourceDescriptions"].as_array());
+    let definition = |source: &Value| {
+        let writers = source["writeQueries"].as_array().into_iter().flatten();
+        let mut writers = Vec::from_iter(writers.filter_map(|query| query["id"].as_str()));
+        writers.sort_unstable();
+        let definition = json!({ "topic": source["topic"], "statement": source["statement"], "writers": writers });
+        (source["name"].as_str().unwrap_or_default().to_owned(), definition)
+    };
+    lists.flatten().map(definition).collect()
+}
+
+/// Only the server can parse the statements, so no definition may change before they run.
+async fn preview_statements(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (server, text) = (server(&scope, Operation::Alter).await?, arguments.required("statements").to_uppercase());
+    let definitions = sql_definitions(&run(&server, DESCRIBE_SOURCES, &json!({})).await?);
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let is_named = |name: &str| {
+        let name = name.to_uppercase();
+        text.match_indices(&name)
+            .any(|(at, _)| !text[..at].ends_with(is_word) && !text[at + name.len()..].starts_with(is_word))
+    };
+    let named = definitions.iter().filter(|(name, _)| is_named(name));
+    let named = Vec::from_iter(named.map(|(name, source)| (name, source["topic"].as_str().unwrap_or_default())));
+    let ids = topic_ids(&scope.admin()?, named.iter().map(|(_, topic)| (*topic).to_owned()).collect()).await?;
+    let connectors = match is_named("CONNECTOR") && scope.servers().connect.is_some() {
+        true => {
+            let all = super::connectors::all(&super::connectors::worker(&scope, Operation::Describe).await?).await?;
+            BTreeMap::from_iter(
+                all.into_iter().map(|(name, found)| (name, found["info"]["config"]["connector.class"].clone())),
+            )
+        }
+        false => BTreeMap::new(),
+    };
+    Ok(Preview::of((&definitions, ids, connectors))
+        .saying(["Runs the statements.".to_owned()])
+        .saying(named.iter().map(|(name, topic)| format!("{name} has its records in topic {topic}."))))
 }
 
 async fn execute(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -351,6 +405,18 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         "plan": query["executionPlan"],
         "operators": query["operators"],
     }))
+}
+
+async fn preview_terminate(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (id, all) = (id(&arguments)?, queries(&server(&scope, Operation::Alter).await?).await?);
+    let named = all.iter().filter_map(|query| Some((query["id"].as_str()?, &query["queryString"])));
+    let named = BTreeMap::from_iter(
+        named.filter(|(found, _)| [*found, "ALL"].iter().any(|name| id.eq_ignore_ascii_case(name))),
+    );
+    if named.is_empty() {
+        return Err(Fault::new(StatusCode::NOT_FOUND, format!("there is no query {id}")));
+    }
+    Ok(Preview::of(&named).saying(named.keys().map(|id| format!("Terminates query {id}."))))
 }
 
 async fn change(scope: Arc<Scope>, arguments: Arguments, verb: &str) -> Result<Value, Fault> {

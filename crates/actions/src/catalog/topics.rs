@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_admin::offsets;
 use ottla_admin::report::{self, IncompleteReplicas, SilentBrokers, TopicOrder, TopicPage, TopicRow};
 use ottla_admin::topics;
+use ottla_admin::units::count;
+use ottla_client::TopicPartition;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::admin::{ConfigResource, NewTopic, OffsetSpec};
-use ottla_client::{Admin, TopicPartition};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, topic};
 use super::configs::{self, DRY_RUN, SET, UNSET};
+use super::preview::{PLAN, Preview};
+use super::{config_previews, delays, delete_records};
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, Parameter, may, must};
 use crate::scope::Scope;
@@ -104,10 +106,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Change the configuration of a topic",
         description: "Sets topic properties, or resets them to their defaults. Reducing retention deletes records.",
         effect: Effect::Destroys,
-        parameters: &[TOPIC, SET, UNSET, DRY_RUN],
+        parameters: &[TOPIC, SET, UNSET, DRY_RUN, PLAN],
         needs: &[topic(Operation::AlterConfigs)],
         route: "POST /topics/{topic}/configs",
         command: "ottla topic alter {topic} --set={set} --unset={unset}",
+        preview: Some(|scope, arguments| Box::pin(preview_alter(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(alter(scope, arguments))),
         ..Action::READS
     },
@@ -117,10 +120,16 @@ pub(super) const ACTIONS: &[Action] = &[
         description: "Increases the number of partitions. This changes how keys map to partitions and cannot be undone. \
                       Groups that start at the latest offset can skip the first records of a new partition.",
         effect: Effect::Destroys,
-        parameters: &[TOPIC, must("partitions", Kind::Number(1, 100_000), "New total number of partitions")],
+        parameters: &[
+            TOPIC,
+            must("partitions", Kind::Number(1, 100_000), "New total number of partitions"),
+            DRY_RUN,
+            PLAN,
+        ],
         needs: &[topic(Operation::Alter)],
         route: "POST /topics/{topic}/partitions",
         command: "ottla topic alter {topic} --partitions={partitions}",
+        preview: Some(|scope, arguments| Box::pin(preview_add_partitions(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(add_partitions(scope, arguments))),
         ..Action::READS
     },
@@ -135,12 +144,14 @@ pub(super) const ACTIONS: &[Action] = &[
             may("offset", Kind::Number(0, i64::MAX), "Delete the records before this offset"),
             may("time", Kind::Number(0, i64::MAX), "Delete the records before this time, as Unix time in milliseconds"),
             DRY_RUN,
+            PLAN,
         ],
         needs: &[topic(Operation::Delete)],
         route: "POST /topics/{topic}/delete-records",
         command: "ottla topic delete-records {topic} --partition={partition} --offset={offset} --time={time} --dry-run={dry_run}",
         is_listed_command: true,
-        run: Some(|scope, arguments| Box::pin(delete_records(scope, arguments))),
+        preview: Some(|scope, arguments| Box::pin(delete_records::preview(scope, arguments))),
+        run: Some(|scope, arguments| Box::pin(delete_records::run(scope, arguments))),
         ..Action::READS
     },
     Action {
@@ -148,10 +159,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Delete a topic",
         description: "Deletes a topic and all its records. They cannot be restored.",
         effect: Effect::Destroys,
-        parameters: &[TOPIC],
+        parameters: &[TOPIC, DRY_RUN, PLAN],
         needs: &[topic(Operation::Delete)],
         route: "POST /topics/{topic}/delete",
         command: "ottla topic delete {topic} --yes",
+        preview: Some(|scope, arguments| Box::pin(preview_delete(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(delete(scope, arguments))),
         ..Action::READS
     },
@@ -274,9 +286,24 @@ async fn create(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault>
     Ok(created)
 }
 
+async fn preview_alter(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    config_previews::preview(&scope, ConfigResource::Topic(arguments.required(TOPIC.name())), &arguments).await
+}
+
 async fn alter(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let resource = ConfigResource::Topic(arguments.required(TOPIC.name()));
     configs::alter(&scope.admin()?, &resource, &arguments).await
+}
+
+async fn preview_add_partitions(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let (name, total) = (arguments.required(TOPIC.name()), arguments.count("partitions", 0));
+    let topic = report::view(&scope.admin()?, &name).await?;
+    let current = topic.partitions.len();
+    if total <= current {
+        return Err(Fault::invalid(format!("topic {name} already has {}", count(current, "partition"))));
+    }
+    let sentence = format!("Increases the partitions of topic {name} from {current} to {total}.");
+    Ok(Preview::of((topic.id.to_string(), current)).saying([sentence]))
 }
 
 async fn add_partitions(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -286,50 +313,16 @@ async fn add_partitions(scope: Arc<Scope>, arguments: Arguments) -> Result<Value
     Ok(json!({ "topic": name, "partitions": total }))
 }
 
-/// The offsets before which records are deleted.
-async fn ends(
-    admin: &Admin,
-    partitions: &[TopicPartition],
-    arguments: &Arguments,
-) -> Result<BTreeMap<TopicPartition, i64>, Fault> {
-    let ends = offsets::offsets(admin, partitions, OffsetSpec::Latest).await?;
-    let wanted = match (arguments.number("offset"), arguments.number("time")) {
-        (Some(offset), _) => partitions.iter().map(|tp| (tp.clone(), offset)).collect(),
-        (None, Some(ms)) => offsets::offsets(admin, partitions, OffsetSpec::Timestamp(ms)).await?,
-        (None, None) => ends.clone(),
-    };
-    // -1: no record is that new, so that all are older.
-    let within = |(tp, end): (TopicPartition, i64)| {
-        let wanted = wanted.get(&tp).copied().filter(|offset| *offset >= 0).unwrap_or(end);
-        (tp, wanted.min(end))
-    };
-    Ok(ends.into_iter().map(within).collect())
-}
-
-async fn delete_records(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+async fn preview_delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
     let (admin, name) = (scope.admin()?, arguments.required(TOPIC.name()));
-    let topic = report::view(&admin, &name).await?;
-    let mut partitions: Vec<TopicPartition> =
-        topic.partitions.iter().map(|p| TopicPartition::new(name.as_str(), p.partition)).collect();
-    if let Some(only) = arguments.partition() {
-        partitions.retain(|tp| tp.partition == only);
-    }
-    if partitions.is_empty() {
-        return Err(Fault::invalid(format!("topic {name} has no such partition")));
-    }
-    let starts = offsets::offsets(&admin, &partitions, OffsetSpec::Earliest).await?;
-    let mut ends = ends(&admin, &partitions, &arguments).await?;
-    let dry_run = arguments.flag(DRY_RUN.name());
-    let moves = ends.iter().map(|(tp, end)| {
-        let start = starts.get(tp).copied().unwrap_or_default();
-        json!({ "partition": tp.partition, "from": start, "to": start.max(*end), "records": (end - start).max(0) })
-    });
-    let moves: Vec<Value> = moves.collect();
-    ends.retain(|tp, end| starts.get(tp).is_none_or(|start| *end > *start));
-    if !dry_run && !ends.is_empty() {
-        admin.delete_records(&ends).await?.into_values().collect::<Result<Vec<i64>, _>>()?;
-    }
-    Ok(json!({ "topic": name, "partitions": moves, "deleted": !dry_run }))
+    let topic = topics::deletable(&admin, &name).await?;
+    let pending = delays::Pending::of(&admin, &topic).await?;
+    let partitions = count(topic.partitions.len(), "partition");
+    Ok(Preview::of((topic.id.to_string(), topic.partitions.len(), &pending.ends))
+        .saying([format!(
+            "Deletes topic {name} with {partitions} and all records, including any that are still arriving."
+        )])
+        .saying(pending.loss))
 }
 
 async fn delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

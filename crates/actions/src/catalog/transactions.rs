@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_admin::transactions::{self, Search, may_be_running};
-use ottla_client::TopicPartition;
+use ottla_admin::transactions::{self, Hanging, Search, may_be_running};
 use ottla_client::admin::OffsetSpec;
 use ottla_client::admin::acl::{Operation, ResourceType};
+use ottla_client::{Admin, TopicPartition};
 use ottla_env::time;
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, cluster};
+use super::configs::DRY_RUN;
+use super::preview::{PLAN, Preview};
 use super::topics::TOPIC;
 use crate::fault::Fault;
 use crate::parameters::{Arguments, Kind, may, must};
@@ -48,10 +50,11 @@ pub(super) const ACTIONS: &[Action] = &[
         title: "Abort a hanging transaction",
         description: "Aborts a partition's open transactions that no transaction coordinator will complete. Their records are not delivered to read_committed consumers.",
         effect: Effect::Destroys,
-        parameters: &[TOPIC, must("partition", Kind::Number(0, 2_147_483_647), "Partition")],
+        parameters: &[TOPIC, must("partition", Kind::Number(0, 2_147_483_647), "Partition"), DRY_RUN, PLAN],
         needs: &[cluster(Operation::ClusterAction)],
         route: "POST /topics/{topic}/abort-transactions",
         command: "ottla txn abort {topic} {partition} --yes",
+        preview: Some(|scope, arguments| Box::pin(preview_abort(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(abort(scope, arguments))),
         ..Action::READS
     },
@@ -103,11 +106,12 @@ async fn open(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     Ok(shown.chain(failures).collect())
 }
 
-async fn abort(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-    let (admin, topic) = (scope.admin()?, arguments.required(TOPIC.name()));
+/// The hanging transactions of a partition. Fails if any of them may have committed or may still be running.
+async fn abortable(admin: &Admin, arguments: &Arguments) -> Result<Vec<Hanging>, Fault> {
+    let topic = arguments.required(TOPIC.name());
     let tp = TopicPartition::new(topic.as_str(), arguments.partition().unwrap_or_default());
-    let mut aborted = Vec::new();
-    for found in transactions::hanging(&admin, &tp).await? {
+    let mut hanging = transactions::hanging(admin, &tp).await?;
+    for found in &hanging {
         if let Some(id) = &found.transactional_id {
             let reason = format!("{tp}: transaction {id} may have committed; see `ottla txn explain {topic}`");
             return Err(Fault::invalid(reason));
@@ -116,8 +120,26 @@ async fn abort(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
             let reason = format!("{tp}: the producer wrote in the last 15 minutes, and may still be running");
             return Err(Fault::invalid(reason));
         }
+    }
+    hanging.sort_by_key(|found| found.producer.producer_id);
+    Ok(hanging)
+}
+
+async fn preview_abort(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
+    let hanging = abortable(&scope.admin()?, &arguments).await?;
+    let producers = || hanging.iter().map(|found| &found.producer);
+    let state = producers().map(|p| (p.producer_id, p.producer_epoch, p.last_sequence, p.transaction_start));
+    Ok(Preview::of(Vec::from_iter(state)).saying(producers().map(|p| {
+        let start = p.transaction_start.unwrap_or_default();
+        format!("Aborts the transaction of producer {}, which begins at offset {start}.", p.producer_id)
+    })))
+}
+
+async fn abort(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+    let (admin, mut aborted) = (scope.admin()?, Vec::new());
+    for found in abortable(&admin, &arguments).await? {
         found.end(&admin, false).await?;
         aborted.push(found.producer.producer_id);
     }
-    Ok(json!({ "topic": topic, "partition": tp.partition, "producers": aborted }))
+    Ok(json!({ "topic": arguments.required(TOPIC.name()), "partition": arguments.partition(), "producers": aborted }))
 }

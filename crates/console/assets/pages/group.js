@@ -11,7 +11,7 @@ import { logLink } from "./partition.js";
 
 export const json = ([name, tab]) => tab === "configs" ? path("groups", name, "configs") : path("groups", name);
 
-const moves = (found) => h("div", {}, found.warning && h("p", { class: "notice warn" }, `Warning: ${found.warning}.`), h("p", {}, `${many(found.moves.filter((m) => m.from !== m.to).length, "offset")} would move:`), table([
+const moves = (found) => h("div", {}, h("p", {}, `${many(found.moves.filter((m) => m.from !== m.to).length, "offset")} would move:`), table([
   { name: "Topic", value: (m) => m.topic, class: "name" }, { name: "Partition", value: (m) => m.partition, number: true },
   { name: "From", value: (m) => m.from, cell: (m) => count(m.from), number: true }, { name: "To", value: (m) => m.to, cell: (m) => count(m.to), number: true },
   { name: "Records", value: (m) => m.to - (m.from ?? 0), cell: (m) => m.from == null ? "–" : (m.to > m.from ? "+" : "") + count(BigInt(String(m.to)) - BigInt(String(m.from))), number: true },

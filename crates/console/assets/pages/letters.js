@@ -20,7 +20,7 @@ function redriven(found) {
 
 async function letters(topic) {
   const found = await api(path("dead-letters", topic));
-  const redrive = () => act("redrive_dead_letters", { topic }, { verb: "Write back", before: h("p", {}, summary(found)), fields: { origin: { options: found.causes.map((c) => c.origin).filter((one, i, all) => all.indexOf(one) === i && one !== "unknown").concat("*"), none: "Not specified" } }, done: redriven });
+  const redrive = () => act("redrive_dead_letters", { topic }, { verb: "Write back", fields: { origin: { options: found.causes.map((c) => c.origin).filter((one, i, all) => all.indexOf(one) === i && one !== "unknown").concat("*"), none: "Not specified" } }, done: redriven });
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, topic, h("small", {}, "dead letters")), may("redrive_dead_letters", { topic }) && h("button", { type: "button", class: "main", disabled: !found.letters && !found.left_out, click: redrive }, "Write back")),
     h("p", {}, summary(found), " ", link(path("topics", topic), "Show the records")), found.causes.length ? causes(found) : empty("The topic has no dead letters left to write back."));
 }

@@ -14,14 +14,14 @@ export const json = ([name, tab, number]) => tab === "partitions" && number != n
   : ["configs", "uses", "traffic"].includes(tab) ? path("topics", name, tab) : tab ? path("topics", name) : path("topics", name, "records") + location.search;
 
 /** The dialog that deletes a topic first lists its groups, connectors, queries, schemas and producers. */
-async function remove(name, partitions) {
+async function remove(name) {
   const before = h("div", {}, h("p", { class: "muted" }, "Searching for producers, groups, connectors and queries that use the topic…"));
   api(path("topics", name, "uses")).then((uses) => before.replaceChildren(dependents(uses)), (error) => before.replaceChildren(failed(error)));
-  await act("delete_topic", { topic: name }, { verb: "Delete topic", type: name, before: [before, h("p", {}, `${many(partitions.length, "partition")} and all records will be deleted.`)], done: () => document.dispatchEvent(new CustomEvent("go", { detail: "/topics" })) });
+  await act("delete_topic", { topic: name }, { verb: "Delete topic", type: name, before, done: () => document.dispatchEvent(new CustomEvent("go", { detail: "/topics" })) });
 }
 
 const deleted = (found) => table([
-  { name: "Partition", value: (m) => m.partition, number: true }, { name: "Deletes", value: (m) => m.records, cell: (m) => count(m.records), number: true },
+  { name: "Partition", value: (m) => m.partition, number: true }, { name: "Deletes at most", value: (m) => m.records, cell: (m) => count(m.records), number: true },
   { name: "New start offset", value: (m) => m.to, cell: (m) => count(m.to), number: true },
 ], found.partitions);
 
@@ -67,7 +67,7 @@ function actions(name, { partitions, internal }) {
     values: ({ partition, ...rest }) => ({ ...rest, ...(partition != null && { partition: Number(partition) }) }),
   });
   const more = button("Add partitions", "add_partitions", { topic: name }, { fields: { partitions: { value: partitions.length + 1 } } });
-  return h("div", { class: "buttons" }, more, reassignButton(name, factor(partitions)), records, !internal && may("delete_topic", { topic: name }) && h("button", { type: "button", class: "danger", click: () => remove(name, partitions) }, "Delete topic"));
+  return h("div", { class: "buttons" }, more, reassignButton(name, factor(partitions)), records, !internal && may("delete_topic", { topic: name }) && h("button", { type: "button", class: "danger", click: () => remove(name) }, "Delete topic"));
 }
 
 const STATES = {

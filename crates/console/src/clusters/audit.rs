@@ -96,7 +96,10 @@ fn append(path: &str, bytes: &[u8]) -> io::Result<()> {
 
 /// The arguments of an action without its secrets.
 pub(crate) fn shown(action: &Action, arguments: &Arguments, secrets: &Secrets) -> Value {
-    let mut shown = of_all(action.parameters, arguments.values());
+    let mut values = arguments.values().clone();
+    // A plan is a digest of the arguments, from which a weak password in them could be guessed.
+    values.remove("plan");
+    let mut shown = of_all(action.parameters, &values);
     if let Some(config) = shown.get_mut("config").filter(|config| config.is_object()) {
         *config = without_secrets(config, secrets);
     }

@@ -94,7 +94,8 @@ impl Visitor {
     ) -> Result<(Arguments, Option<Entry>), Fault> {
         let topic = arguments.as_ref().ok().and_then(|arguments| arguments.text("topic"));
         let may = self.logins.rights.check(self.person.as_deref(), &self.cluster, action, topic.as_deref());
-        if action.effect == Effect::Reads {
+        let is_dry_run = may.is_ok() && arguments.as_ref().is_ok_and(|arguments| action.is_dry_run(arguments));
+        if action.effect == Effect::Reads || is_dry_run {
             return may.and(arguments).map(|arguments| (arguments, None));
         }
         let parameters = arguments.as_ref().map_or(Value::Null, |arguments| shown(action, arguments, &secrets));

@@ -14,6 +14,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use ottla_actions::catalog::topic_ids;
 use ottla_admin::apply::{self, Change, Declared, Plan, Risk, State, Step};
 use ottla_admin::doctor::finding::named;
 use ottla_admin::units::count;
@@ -21,8 +22,9 @@ use ottla_client::Admin;
 use serde_json::{Value, json};
 
 use crate::cli::connect::ConnectArgs;
+use crate::cli::preview::confirm_unchanged;
 use crate::exit;
-use crate::output::{Format, OutputArgs, diagnostic, note, visible};
+use crate::output::{Format, OutputArgs, diagnostic, is_interactive, note, visible};
 
 /// The maximum number of errors that are printed.
 const MAX_ERRORS: usize = 50;
@@ -97,10 +99,16 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
             passwords
                 .insert(name.clone(), password.with_context(|| format!("nothing was changed: {origin}: user {name}"))?);
         }
-        args.connect.confirm_at_terminal(
-            &format!("Make {changes}?"),
-            args.yes || plan.steps.iter().all(|step| step.risk.is_none()),
-        )?;
+        if !args.yes && is_interactive() && plan.steps.iter().any(|step| step.risk.is_some()) {
+            let ids = || topic_ids(&admin, declared.topics.keys().cloned().collect());
+            let current = async {
+                let plan = apply::prepare(&admin, declared, &args.rotate_password, true).await?;
+                refuse(&plan.errors)?;
+                anyhow::Ok((plan.steps, ids().await?))
+            };
+            let shown = (plan.steps.clone(), ids().await?);
+            confirm_unchanged(&args.connect, &format!("Make {changes}?"), &shown, current).await?;
+        }
         apply::execute(&admin, &plan.steps, &passwords).await?;
         apply::verify(&admin, declared).await?;
         format!("made {changes}")

@@ -160,15 +160,27 @@ pub(super) async fn run(command: LinkCommand) -> anyhow::Result<ExitCode> {
         LinkCommand::Reverse(args) => reverse(args).await?,
         LinkCommand::Delete(ConfirmedArgs { yes, link }) => {
             let (control, name) = (link.control().await?, &link.name);
-            link.cluster
-                .connect
-                .confirm_at_terminal(&format!("Delete link {name}? It can no longer be verified or reversed."), yes)?;
+            let question = format!("Delete link {name}? It can no longer be verified or reversed.");
+            confirm(&link.cluster.connect, &control, &question, yes).await?;
             control.delete().await?;
             let deleted = serde_json::json!({ "name": name, "deleted": true });
             link.cluster.output.done(&deleted, &format!("deleted link {name}"))?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Asks at a terminal. Fails if the link was replaced, or got other topics, in the meantime.
+async fn confirm(connect: &ConnectArgs, control: &Control, question: &str, yes: bool) -> anyhow::Result<()> {
+    if yes || !output::is_interactive() {
+        return Ok(());
+    }
+    // A link whose status cannot be read can still be deleted.
+    let identity = async || {
+        let definition = control.status().await.ok().map(|status| status.link.definition);
+        anyhow::Ok(definition.map(|definition| (definition.id, definition.selection)))
+    };
+    super::preview::confirm_unchanged(connect, question, &identity().await?, identity()).await
 }
 
 async fn alter(control: &Control, args: &DefineArgs) -> anyhow::Result<Status> {
@@ -199,7 +211,7 @@ async fn promote(args: PromoteArgs) -> anyhow::Result<ExitCode> {
     let status = control.status().await?;
     let (scope, source) = (show::scope(&status), &status.link.definition.source);
     let question = format!("Stop copying {scope} from {source} permanently, and make the topics writable?");
-    link.cluster.connect.confirm_at_terminal(&question, yes)?;
+    confirm(&link.cluster.connect, &control, &question, yes).await?;
     let (interrupts, began, mut shown) = (Interrupts::listen(), Instant::now(), BTreeSet::new());
     let keep_waiting = |obstacles: &[String]| {
         for obstacle in obstacles {
@@ -227,7 +239,7 @@ async fn failover(FailoverArgs { topics, confirmed }: FailoverArgs) -> anyhow::R
     let lag = show::number(control.status().await?.lag);
     let what = if topics.is_empty() { format!("all topics (last known lag: {lag})") } else { topics.join(", ") };
     let question = format!("Stop copying {what} permanently, and abort open transactions?");
-    confirmed.link.cluster.connect.confirm_at_terminal(&question, confirmed.yes)?;
+    confirm(&confirmed.link.cluster.connect, &control, &question, confirmed.yes).await?;
     let work =
         async { if topics.is_empty() { control.failover().await } else { control.failover_topics(&topics).await } };
     let status = announced(|| "the topics to become writable".to_owned(), work).await?;

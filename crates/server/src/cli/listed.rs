@@ -20,8 +20,9 @@ use ottla_env::fs;
 use serde_json::{Map, Value};
 
 use super::connect::{ConnectArgs, lazy};
+use super::preview::Previewed;
 use super::servers::{ServerArgs, service_of};
-use crate::output::{OutputArgs, Table, note, with_causes};
+use crate::output::{OutputArgs, Table, is_interactive, note, with_causes};
 
 /// The flag that skips the confirmation.
 const YES: &str = "yes";
@@ -207,19 +208,32 @@ fn texts(parameter: &Parameter, given: &ArgMatches) -> anyhow::Result<Vec<String
 
 /// Runs the action, and prints the result.
 pub(crate) async fn run<N: Noun>(listed: Listed<N>) -> anyhow::Result<ExitCode> {
-    let Listed { action, arguments, yes, servers, connect, output, .. } = listed;
+    let Listed { action, mut arguments, yes, servers, connect, output, .. } = listed;
     let service = service_of(N::NAME);
     let (kafka, neighbours) = servers.resolve(&connect, service)?;
-    if action.effect == Effect::Destroys {
+    let worker = neighbours.connect.as_ref().map(|worker| worker.url().to_owned()).unwrap_or_default();
+    let scope = Arc::new(Scope::new(lazy(kafka)?, neighbours));
+    let is_dry_run = action.is_dry_run(&arguments);
+    if action.effect == Effect::Destroys && !is_dry_run && !yes && is_interactive() {
         let mut words = catalog::command(action.command, &arguments);
         // The properties of a connector can contain passwords.
         words.retain(|word| !word.starts_with("--config="));
-        servers.confirm(&connect, service, &format!("{}\nRun `{}`?", action.description, words.join(" ")), yes)?;
+        let mut question = format!("{}\n", action.description);
+        if action.has_preview() {
+            let previewed = Previewed::of(action, &scope, &arguments).await?;
+            question.push_str(&previewed.summary());
+            arguments = previewed.confirmed(action, &arguments)?;
+        }
+        servers.confirm(&connect, service, &format!("{question}Run `{}`?", words.join(" ")), false)?;
     }
     let verb = if arguments.flag("create_only") { "Created" } else { "Configured" };
-    let worker = neighbours.connect.as_ref().map(|worker| worker.url().to_owned()).unwrap_or_default();
-    let scope = Arc::new(Scope::new(lazy(kafka)?, neighbours));
     let mut found = action.call(Arc::clone(&scope), arguments).await?;
+    if is_dry_run && let Some(fields) = found.as_object_mut() {
+        // A command takes no plan: it asks at a terminal instead.
+        fields.retain(|name, _| !["plan", "executed"].contains(&name.as_str()));
+        let summary = fields.remove("summary").unwrap_or_default();
+        summary.as_array().into_iter().flatten().for_each(|sentence| note(&format!("dry run: {}", cell(sentence))));
+    }
     if action.name == "describe_topic_uses"
         && let Some(unknown) = found["unknown"].as_array_mut()
     {

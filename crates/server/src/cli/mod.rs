@@ -40,6 +40,7 @@ mod migrate;
 pub(crate) mod misspelt;
 mod new_node;
 mod node_label;
+mod preview;
 mod produce;
 mod profile;
 mod quota;

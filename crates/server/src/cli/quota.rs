@@ -10,7 +10,8 @@ use ottla_client::admin::QuotaEntity;
 use serde::Serialize;
 
 use super::connect::{ConnectArgs, key_value};
-use crate::output::{OutputArgs, Table};
+use super::preview::confirm_each;
+use crate::output::{OutputArgs, Table, is_typed};
 
 /// A command for client quotas.
 #[derive(Debug, Subcommand)]
@@ -110,8 +111,15 @@ pub(crate) async fn run(command: QuotaCommand) -> anyhow::Result<ExitCode> {
             change(&args.entity, quotas, &args.connect, &args.output).await?;
         }
         QuotaCommand::Remove(args) => {
-            let question = format!("Remove {} for {}?", args.quotas.join(", "), described(&args.entity.resolve()?));
-            args.connect.confirm(&question, args.yes)?;
+            if !args.yes && is_typed() {
+                let (entity, mut target) = (args.entity.resolve()?, serde_json::json!({ "names": args.quotas }));
+                for (kind, name) in &entity {
+                    target[kind.replace('-', "_")] = name.as_deref().unwrap_or(DEFAULT_ENTITY).into();
+                }
+                let question = format!("Remove {} for {}?", args.quotas.join(", "), described(&entity));
+                confirm_each(&args.connect, &*args.connect.admin().await?, "remove_quotas", [target], &question)
+                    .await?;
+            }
             let quotas = args.quotas.iter().map(|key| (key.clone(), None)).collect();
             change(&args.entity, quotas, &args.connect, &args.output).await?;
         }

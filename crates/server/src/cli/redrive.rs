@@ -2,6 +2,7 @@
 //! `--execute` it only counts the letters by origin and cause.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use ottla_admin::redrive::{Clients, Counted, Redrive, Tally};
@@ -9,6 +10,9 @@ use ottla_admin::redrive::{Clients, Counted, Redrive, Tally};
 use super::connect::ConnectArgs;
 use super::units::count;
 use crate::output::{self, OutputArgs, Table};
+
+/// Time to count the letters before the question.
+const COUNTING: Duration = Duration::from_secs(5);
 
 /// Write dead letters back to the topics that they came from
 #[derive(Debug, Args)]
@@ -45,7 +49,7 @@ pub(crate) struct RedriveArgs {
 }
 
 pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<ExitCode> {
-    let redrive = Redrive {
+    let mut redrive = Redrive {
         topic: args.topic,
         to: args.to,
         origin: args.origin,
@@ -53,13 +57,15 @@ pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<ExitCode> {
         group: args.group,
         from_beginning: args.from_beginning,
         budget: None,
+        extent: None,
     };
     let (producer, consumer) = args.connect.producer_and_consumer(Clients::default_producer())?;
     let admin = args.connect.session(&consumer.client).await?;
     let clients = Clients { admin: admin.clone(), producer, consumer };
-    if args.execute {
-        let target = redrive.to.as_deref().unwrap_or("their source topics");
-        args.connect.confirm(&format!("Write the dead letters in {} to {target}?", redrive.topic), args.yes)?;
+    if args.execute && !args.yes && output::is_typed() {
+        redrive.extent = Some(redrive.extent(&clients).await?);
+        let counted = Redrive { budget: Some(COUNTING), ..redrive.clone() }.count(&clients).await?;
+        args.connect.confirm(&format!("{}\nWrite them?", redrive.summary(&counted)), false)?;
     }
     let outcome = match args.execute {
         true => redrive.execute(&clients, &mut output::note).await?,

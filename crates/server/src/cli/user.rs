@@ -14,7 +14,8 @@ use ottla_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 use serde::Serialize;
 
 use crate::cli::connect::ConnectArgs;
-use crate::output::{OutputArgs, Table, note, read_hidden};
+use crate::cli::preview::confirm_each;
+use crate::output::{OutputArgs, Table, is_typed, note, read_hidden};
 
 /// A command for users.
 #[derive(Debug, Subcommand)]
@@ -150,10 +151,15 @@ async fn add(args: AddArgs) -> anyhow::Result<ExitCode> {
 
 async fn remove(args: RemoveArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
-    for user in &args.users {
-        warn_of_brokers(&admin, user).await;
+    if !args.yes && is_typed() {
+        let users = args.users.iter().map(|user| serde_json::json!({ "user": user }));
+        let question = format!("Remove the credentials of {}?", args.users.join(", "));
+        confirm_each(&args.connect, &admin, "remove_user", users, &question).await?;
+    } else {
+        for user in &args.users {
+            warn_of_brokers(&admin, user).await;
+        }
     }
-    args.connect.confirm(&format!("Remove the credentials of {}?", args.users.join(", ")), args.yes)?;
     for user in args.users {
         security::remove_user(&admin, &user).await?;
         let sentence = format!("removed user {user}");

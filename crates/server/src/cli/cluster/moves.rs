@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use super::{ONLY_A_PLAN, count, ids};
 use crate::cli::connect::ConnectArgs;
+use crate::cli::preview::confirm_unchanged;
 use crate::cli::units;
 use crate::output::{self, OutputArgs, Table, bytes_of};
 
@@ -44,25 +45,51 @@ impl MoveArgs {
         self.execute
     }
 
-    /// Asks at a terminal, unless the plan is only shown.
-    pub(super) fn confirm(&self, connect: &ConnectArgs, question: &str) -> anyhow::Result<()> {
-        connect.confirm(question, self.yes || !self.execute)
+    /// Asks at a terminal, unless the plan is only shown. Fails if the replicas have changed in the meantime.
+    pub(super) async fn confirm(
+        &self,
+        connect: &ConnectArgs,
+        admin: &Admin,
+        moves: &[Move],
+        question: &str,
+    ) -> anyhow::Result<()> {
+        if self.yes || !self.execute || !output::is_typed() {
+            return Ok(());
+        }
+        let moved = moves.iter().filter(|planned| planned.from != planned.to);
+        let names = Vec::from_iter(BTreeSet::from_iter(moved.map(|planned| planned.partition.topic.to_string())));
+        let shown = assignments(admin, &names).await?;
+        confirm_unchanged(connect, question, &shown, assignments(admin, &names)).await
     }
 
     /// Asks if the plan removes a replica from a broker.
-    pub(super) fn confirm_removals(&self, connect: &ConnectArgs, moves: &[Move]) -> anyhow::Result<()> {
+    pub(super) async fn confirm_removals(
+        &self,
+        connect: &ConnectArgs,
+        admin: &Admin,
+        moves: &[Move],
+    ) -> anyhow::Result<()> {
         let removed: usize = moves.iter().map(|m| m.from.iter().filter(|id| !m.to.contains(id)).count()).sum();
         if removed == 0 {
             return Ok(());
         }
         let added = moves.iter().flat_map(Move::added).count();
-        self.confirm(connect, &format!("Add {} and remove {}?", count(added, "replica"), count(removed, "replica")))
+        let question = format!("Add {} and remove {}?", count(added, "replica"), count(removed, "replica"));
+        self.confirm(connect, admin, moves, &question).await
     }
 
     /// Fails if any two active brokers are configured differently.
     pub(super) async fn check_all_configs(&self, admin: &Admin) -> anyhow::Result<()> {
         if self.allow_config_mismatch { Ok(()) } else { reassign::check_all_configs(admin).await }
     }
+}
+
+/// The ID of each topic, with the replicas of its partitions.
+async fn assignments(admin: &Admin, topics: &[String]) -> anyhow::Result<BTreeSet<(String, Vec<Vec<i32>>)>> {
+    let topics = admin.describe_topics(topics).await?;
+    let replicas =
+        topics.iter().map(|t| (t.id.to_string(), t.partitions.iter().map(|p| p.replicas.to_vec()).collect()));
+    Ok(replicas.collect())
 }
 
 #[derive(Serialize)]

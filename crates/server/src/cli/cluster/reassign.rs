@@ -60,7 +60,7 @@ pub(super) async fn run(args: ReassignArgs) -> anyhow::Result<ExitCode> {
     if let Some(hidden) = hidden_topics::summary(&proposal.layout.hidden) {
         output::note(&format!("warning: the plan omits {hidden}"));
     }
-    args.moving.confirm_removals(&args.connect, &proposal.moves)?;
+    args.moving.confirm_removals(&args.connect, &admin, &proposal.moves).await?;
     moves::run(&admin, proposal.moves, &proposal.layout, &args.moving, &args.output).await
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn drain(args: DrainArgs) -> anyhow::Result<ExitCode> {
         anyhow!("broker {node} cannot be drained: {why}; add a broker, or see `ottla cluster replicate --lower`")
     })?;
     planned.extend(under_way.into_iter().map(|(partition, from)| Move { partition, to: from.clone(), from }));
-    args.moving.confirm_removals(&args.connect, &planned)?;
+    args.moving.confirm_removals(&args.connect, &admin, &planned).await?;
     let mut code = moves::run(&admin, planned, &layout, &args.moving, &args.output).await?;
     // Moves can be refused, and new topics get replicas on the broker meanwhile. The metadata of a broker may be a
     // little older.

@@ -85,9 +85,9 @@ pub(super) async fn run(args: ReplicateArgs) -> anyhow::Result<ExitCode> {
     }
     if args.lower {
         let question = format!("Lower the replication factor of all topics to {factor}, and {MIN_ISR} to {min_isr}?");
-        args.moving.confirm(&args.connect, &question)?;
+        args.moving.confirm(&args.connect, &admin, &planned, &question).await?;
     } else {
-        args.moving.confirm_removals(&args.connect, &planned)?;
+        args.moving.confirm_removals(&args.connect, &admin, &planned).await?;
     }
     for change in &plan.before {
         change.apply(&admin, false).await?;

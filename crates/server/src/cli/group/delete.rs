@@ -5,8 +5,10 @@ use std::process::ExitCode;
 use clap::Args;
 use ottla_admin::explain::delay::group_purpose;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::cli::connect::ConnectArgs;
+use crate::cli::preview::confirm_each;
 use crate::output::{self, OutputArgs};
 
 /// Flags of `delete`.
@@ -32,9 +34,13 @@ struct Deleted<'a> {
 
 pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
-    args.groups.iter().filter_map(|group| group_purpose(group)).for_each(|purpose| output::note(&purpose));
-    args.connect
-        .confirm_at_terminal(&format!("Delete {} and all committed offsets?", args.groups.join(", ")), args.yes)?;
+    if !args.yes && output::is_interactive() {
+        let groups = args.groups.iter().map(|group| json!({ "group": group }));
+        let question = format!("Delete {} and all committed offsets?", args.groups.join(", "));
+        confirm_each(&args.connect, &admin, "delete_group", groups, &question).await?;
+    } else {
+        args.groups.iter().filter_map(|group| group_purpose(group)).for_each(|purpose| output::note(&purpose));
+    }
     let mut first_error = None;
     for group in &args.groups {
         match admin.delete_group(group).await {

@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use ottla_admin::explain::delay::group_purpose;
-use ottla_admin::offsets::{Plan, Position};
+use ottla_admin::offsets::Moved;
+use serde_json::{Value, json};
 
 use crate::cli::connect::ConnectArgs;
+use crate::cli::preview::{Previewed, call_of};
 use crate::cli::units;
 use crate::output::{self, OutputArgs, Table};
 
@@ -54,40 +55,43 @@ struct Target {
 }
 
 impl Target {
-    /// The position that the flag names.
-    fn position(&self) -> Position {
+    /// The arguments of the action for the position that the flag names.
+    fn arguments(&self) -> Value {
         match (self.to_offset, self.shift_by, self.to_timestamp) {
-            (Some(offset), ..) => Position::Offset(offset),
-            (_, Some(by), _) => Position::Shift(by),
-            (.., Some(ms)) => Position::Time(ms),
-            _ if self.to_latest => Position::Latest,
-            _ => Position::Earliest,
+            (Some(offset), ..) => json!({ "to": "offset", "offset": offset.max(0) }),
+            (_, Some(by), _) => json!({ "to": "shift", "shift": by }),
+            (.., Some(ms)) => json!({ "to": "time", "time": ms }),
+            _ if self.to_latest => json!({ "to": "latest" }),
+            _ => json!({ "to": "earliest" }),
         }
     }
 }
 
 pub(super) async fn run(args: ResetOffsetsArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
-    let plan = Plan::new(&admin, &args.group, &args.topics, args.target.position()).await?;
-    if let Some(purpose) = group_purpose(&args.group) {
-        output::note(&purpose);
-    }
-    if let Some(warning) = plan.warning(args.target.position()) {
-        output::note(&format!("warning: {warning}"));
-    }
-    if args.execute {
-        let partitions = units::count(plan.moves.len(), "partition");
-        args.connect.confirm(&format!("Reset the offsets of group {} in {partitions}?", args.group), args.yes)?;
-        plan.execute(&admin, &args.group).await?;
-    }
-    args.output.show(&plan.moves, || {
+    let mut given = args.target.arguments();
+    (given["group"], given["topics"]) = (json!(args.group), json!(args.topics));
+    let (action, scope, arguments) = call_of(&admin, "reset_group_offsets", &given)?;
+    let previewed = Previewed::of(action, &scope, &arguments).await?;
+    let moves: Vec<Moved> = serde_json::from_value(previewed.0["moves"].clone())?;
+    let table = || {
         let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]).titled(format!("group {}", args.group));
-        for m in &plan.moves {
+        for m in &moves {
             let from = m.from.map_or_else(|| "-".to_owned(), |n| n.to_string());
             table.row([m.topic.clone(), m.partition.to_string(), from, m.to.to_string()]);
         }
-        vec![table]
-    })?;
+        table
+    };
+    if args.execute && !args.yes && output::is_typed() {
+        let question = format!("{}{}Reset the offsets?", table().render(false), previewed.summary());
+        args.connect.confirm(&question, false)?;
+    } else {
+        previewed.summary().lines().for_each(output::note);
+    }
+    if args.execute {
+        action.call(scope, previewed.confirmed(action, &arguments)?).await?;
+    }
+    args.output.show(&moves, || vec![table()])?;
     if !args.execute {
         output::note("nothing was changed; add --execute to apply the new offsets");
     }

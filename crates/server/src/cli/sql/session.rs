@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail, ensure};
+use ottla_actions::catalog::{DESCRIBE_SOURCES, OUTDATED, sql_definitions};
 use ottla_env::task;
 use ottla_sql::ast::{Listing, Statement};
 use ottla_sql::parser::{Types, Variables, parse, split};
@@ -202,7 +203,14 @@ impl Session {
         request
     }
 
-    /// Asks once for all destructive statements of a request.
+    /// The streams, tables and views of the server.
+    async fn definitions(&self) -> anyhow::Result<BTreeMap<String, Value>> {
+        let response = self.client.ask("/ksql", Some(&self.request(DESCRIBE_SOURCES))).await?;
+        // If the server refuses the user, the statements themselves report that.
+        Ok(if response.status() == 200 { sql_definitions(&response.json().await?) } else { BTreeMap::new() })
+    }
+
+    /// Asks once for all destructive statements of a request. Fails if a definition has changed in the meantime.
     async fn confirm(&mut self, statements: &str, interrupts: &Interrupts) -> anyhow::Result<()> {
         let listed: Vec<String> =
             split(statements)?.into_iter().filter_map(|statement| destructive(statement, &self.variables)).collect();
@@ -211,6 +219,7 @@ impl Session {
         }
         let question =
             format!("Server: {}\n{}\nThis cannot be undone. Continue?", self.client.url(), listed.join("\n"));
+        let shown = self.definitions().await?;
         let is_confirmed = tokio::select! {
             answer = task::blocking("confirm", move || output::confirm_at_terminal(&question, false)) => answer.is_ok(),
             () = interrupts.first() => {
@@ -219,6 +228,7 @@ impl Session {
             }
         };
         ensure!(is_confirmed, "canceled; the remaining statements were not run");
+        ensure!(self.definitions().await? == shown, OUTDATED);
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use ottla_client::admin::ConfigResource;
 use serde::Serialize;
 
 use crate::cli::connect::ConnectArgs;
+use crate::cli::preview::confirm_each;
 use crate::output::{OutputArgs, is_typed};
 
 /// Flags of `alter`.
@@ -56,13 +57,15 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<ExitCode> {
             // A user may be allowed to alter properties but not to describe them.
             let current = admin.describe_configs(&topic).await.unwrap_or_default();
             let set = args.set.iter().map(|(name, value)| (name.as_str(), Some(value.as_str())));
-            for (name, new) in set.chain(args.unset.iter().map(|name| (name.trim(), None))) {
+            let is_risky = set.chain(args.unset.iter().map(|name| (name.trim(), None))).any(|(name, new)| {
                 let old = current.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
-                if configs::can_delete_records(name, old, new) {
-                    let new = new.unwrap_or("its default");
-                    let question = format!("Set {name} of {} to {new}? This can delete records.", args.topic);
-                    args.connect.confirm(&question, false)?;
-                }
+                configs::can_delete_records(name, old, new)
+            });
+            if is_risky {
+                let set = BTreeMap::from_iter(args.set.iter().cloned());
+                let target = serde_json::json!({ "topic": args.topic, "set": set, "unset": args.unset });
+                let question = format!("Alter topic {}?", args.topic);
+                confirm_each(&args.connect, &admin, "alter_topic_config", [target], &question).await?;
             }
         }
         // Properties are validated first and applied last, so that nothing changes if either part is invalid.

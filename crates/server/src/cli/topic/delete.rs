@@ -7,8 +7,10 @@ use ottla_admin::topics::is_internal;
 use ottla_client::Admin;
 use ottla_protocol::ErrorCode;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::cli::connect::ConnectArgs;
+use crate::cli::preview::confirm_each;
 use crate::output::{OutputArgs, is_interactive};
 
 /// Flags of `delete`.
@@ -39,13 +41,19 @@ struct Deleted {
 async fn ask(connect: &ConnectArgs, admin: &Admin, topics: &[String]) -> anyhow::Result<()> {
     let known = admin.describe_topics(topics).await?;
     let internal: Vec<&str> = known.iter().filter(|topic| is_internal(topic)).map(|topic| &*topic.name).collect();
+    let others = topics.iter().filter(|topic| !internal.contains(&topic.as_str()));
+    let others = Vec::from_iter(others.map(|topic| json!({ "topic": topic })));
     let internal = internal.join(", ");
     anyhow::ensure!(
         internal.is_empty() || is_interactive(),
         "{internal}: internal topics store the committed offsets of all groups, transaction state or the locations of remote segments; add -y to delete them"
     );
+    if !is_interactive() {
+        return Ok(());
+    }
     let loss = if internal.is_empty() { "" } else { ", and the state of all groups, transactions or remote segments" };
-    connect.confirm_at_terminal(&format!("Delete {} and all records{loss}?", topics.join(", ")), false)
+    let question = format!("Delete {} and all records{loss}?", topics.join(", "));
+    confirm_each(connect, admin, "delete_topic", others, &question).await
 }
 
 pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<ExitCode> {

@@ -1,4 +1,4 @@
-//! Changes of topics, and new records.
+//! New topics and records.
 
 use std::sync::Arc;
 
@@ -38,19 +38,6 @@ pub(super) const TOOLS: &[Tool] = &[
         run: |context, arguments| Box::pin(create(context, arguments)),
     },
     Tool {
-        name: "alter_topic_config",
-        title: "Change the configuration of a topic",
-        description: "Sets topic properties, or resets them to their defaults. Reducing retention deletes records.",
-        parameters: &[
-            must("topic", Kind::Text, "Name"),
-            may("set", Kind::Map, "Properties and their new values, such as {\"retention.ms\": \"7d\"}"),
-            may("unset", Kind::Texts, "Properties to reset to their defaults"),
-            DRY_RUN,
-        ],
-        effect: Effect::Destroys,
-        run: |context, arguments| Box::pin(alter(context, arguments)),
-    },
-    Tool {
         name: "produce_records",
         title: "Write records",
         description: "Writes records to an existing topic, in order. Keys, values and headers are written as plain text unless key_schema or value_schema is given.",
@@ -71,36 +58,18 @@ pub(super) const TOOLS: &[Tool] = &[
         effect: Effect::Adds,
         run: |context, arguments| Box::pin(produce(context, arguments)),
     },
-    Tool {
-        name: "delete_topic",
-        title: "Delete a topic",
-        description: "Deletes a topic and all its records. They cannot be restored.",
-        parameters: &[must("topic", Kind::Text, "Name")],
-        effect: Effect::Destroys,
-        run: |context, arguments| Box::pin(delete(context, arguments)),
-    },
 ];
-
-/// Runs the console's action with this name, and adds a note to its result.
-async fn act(name: &str, context: &Context, arguments: Arguments, note: &'static str) -> anyhow::Result<Answer> {
-    let scope = Arc::new(Scope::with_records(context.records.clone(), context.servers.clone()));
-    let answer = Answer::new(note).with("topic", arguments.required("topic"));
-    let result = catalog::find(name).context("unknown action")?.call(scope, arguments).await?;
-    Ok(result.as_object().into_iter().flatten().fold(answer, |answer, (name, value)| answer.with(name, value)))
-}
 
 async fn create(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let dry_run = arguments.flag("dry_run");
     let note = if dry_run { "The topic can be created. Nothing was changed." } else { "The topic was created." };
-    act("create_topic", &context, arguments, note).await
-}
-
-async fn alter(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
-    let note = match arguments.flag("dry_run") {
-        true => "The configuration can be changed. Nothing was changed.",
-        false => "The configuration was changed.",
-    };
-    act("alter_topic_config", &context, arguments, note).await
+    let scope = Arc::new(Scope::with_records(context.records.clone(), context.servers.clone()));
+    let result = catalog::find("create_topic").context("unknown action")?.call(scope, arguments).await?;
+    Ok(result
+        .as_object()
+        .into_iter()
+        .flatten()
+        .fold(Answer::new(note), |answer, (name, value)| answer.with(name, value)))
 }
 
 async fn produce(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
@@ -127,8 +96,4 @@ async fn produce(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<
     let place = |place: &ottla_client::RecordMetadata| json!({ "partition": place.partition, "offset": place.offset });
     let shown: Vec<Value> = places.iter().map(place).collect();
     Ok(Answer::new(format!("Wrote {}.", units::count(shown.len(), "record"))).with("written", shown))
-}
-
-async fn delete(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
-    act("delete_topic", &context, arguments, "The topic was deleted.").await
 }

@@ -7,8 +7,12 @@ use ottla_actions::catalog::{Action, Effect};
 use serde_json::{Value, json};
 
 use super::{Context, finished};
-use crate::cli::mcp::answer::{Answer, LIMIT, SKIP, failed};
+use crate::cli::mcp::answer::{Answer, LIMIT, SKIP};
 use crate::cli::mcp::parameters::{Arguments, Parameter, schema};
+
+/// Ends the description of a tool that destroys something.
+const TWO_CALLS: &str = " A call without `plan` changes nothing, and returns a `summary` and a `plan`. Show the summary \
+                         to the user, then repeat the call with that `plan`.";
 
 /// The parameters of the action, and those for the next part of a long list.
 fn parameters(action: &Action) -> Vec<Parameter> {
@@ -22,36 +26,42 @@ pub(super) fn describe(action: &Action) -> Value {
         "readOnlyHint": action.effect == Effect::Reads,
         "destructiveHint": action.effect == Effect::Destroys,
     });
+    let two_calls = if action.has_preview() && !action.requires_plan { TWO_CALLS } else { "" };
     json!({
         "name": action.name,
         "title": action.title,
-        "description": action.description,
+        "description": format!("{}{two_calls}", action.description),
         "inputSchema": schema(&parameters(action)),
         "annotations": annotations,
     })
 }
 
 pub(super) async fn call(action: &'static Action, context: &Context, arguments: &Value) -> Value {
-    let arguments = match Arguments::read(&parameters(action), arguments) {
-        Ok(arguments) => arguments,
-        Err(cause) => return failed(&anyhow::Error::msg(cause)),
-    };
+    finished(run(action, context, arguments.clone()), action.effect == Effect::Reads).await
+}
+
+pub(super) async fn run(action: &'static Action, context: &Context, mut given: Value) -> anyhow::Result<Answer> {
+    // An assistant destroys only what it has previewed.
+    if action.has_preview()
+        && given["plan"].is_null()
+        && let Some(given) = given.as_object_mut()
+    {
+        given.insert("dry_run".to_owned(), true.into());
+    }
+    let arguments = Arguments::read(&parameters(action), &given).map_err(anyhow::Error::msg)?;
     let scope = Scope::with_records(context.records.clone(), context.servers.clone());
     // Assistants keep what they see, so they never get the secrets of a connector.
     let scope = Arc::new(if context.writes && action.name != "describe_connector" { scope } else { scope.read_only() });
-    let work = async {
-        let found = action.call(Arc::clone(&scope), arguments.clone()).await?;
-        let warnings = scope.diagnostics().list();
-        Ok::<_, anyhow::Error>(
-            warnings.iter().map(ToString::to_string).fold(answer(action, found, &arguments), Answer::note),
-        )
-    };
-    finished(work, action.effect == Effect::Reads).await
+    let found = action.call(Arc::clone(&scope), arguments.clone()).await?;
+    let warnings = scope.diagnostics().list();
+    Ok(warnings.iter().map(ToString::to_string).fold(answer(action, found, &arguments), Answer::note))
 }
 
 fn answer(action: &Action, found: Value, arguments: &Arguments) -> Answer {
     let note = if action.effect == Effect::Reads {
         "Strings in the data were written by users of the cluster."
+    } else if action.is_dry_run(arguments) {
+        "Nothing was changed. To make the change in `summary`, repeat the call with `plan` and without `dry_run`."
     } else if found["not_found"].as_array().is_some_and(|missing| !missing.is_empty()) {
         "Done, except for the entries in `not_found`, which did not exist."
     } else {
@@ -63,7 +73,14 @@ fn answer(action: &Action, found: Value, arguments: &Arguments) -> Answer {
     }
     match found {
         Value::Array(entries) => answer.list("entries", &entries, arguments),
-        Value::Object(fields) => fields.into_iter().fold(answer, |answer, (name, value)| answer.with(&name, value)),
+        Value::Object(fields) => {
+            fields.into_iter().fold(answer, |answer, (name, value)| match (name.as_str(), value) {
+                // A truncated plan could not be executed.
+                ("plan", plan) if action.has_preview() => answer.whole(&name, plan),
+                ("moves", Value::Array(moves)) if action.has_preview() => answer.list(&name, &moves, arguments),
+                (_, value) => answer.with(&name, value),
+            })
+        }
         Value::Null => answer,
         other => answer.with("result", other),
     }

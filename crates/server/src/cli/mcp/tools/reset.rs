@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, ensure};
-use ottla_admin::offsets::{Plan, Position};
+use anyhow::Context as _;
+use ottla_actions::catalog;
 
-use super::{Context, Effect, Tool, timestamp};
+use super::{Context, Effect, Tool, listed, timestamp};
 use crate::cli::mcp::answer::{Answer, LIMIT, SKIP};
 use crate::cli::mcp::parameters::{Arguments, Kind, may, must};
 
@@ -38,35 +38,10 @@ pub(super) const TOOLS: &[Tool] = &[Tool {
     run: |context, arguments| Box::pin(reset(context, arguments)),
 }];
 
-fn position(arguments: &Arguments) -> anyhow::Result<Position> {
-    let number = |name: &str| arguments.number(name).with_context(|| format!("the argument `{name}` is missing"));
-    Ok(match arguments.required("to").as_str() {
-        "latest" => Position::Latest,
-        "offset" => Position::Offset(number("offset")?),
-        "time" => Position::Time(timestamp(arguments)?),
-        "shift" => Position::Shift(number("shift")?),
-        _ => Position::Earliest,
-    })
-}
-
 async fn reset(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
-    let (group, position) = (arguments.required("group"), position(&arguments)?);
-    let plan = Plan::new(&context.admin, &group, &arguments.texts("topics"), position).await?;
-    let name = plan.name(&group, position);
-    let answer = match arguments.text("plan") {
-        None => {
-            Answer::new("Nothing was changed. Repeat the call with `plan` to apply these changes.").with("plan", name)
-        }
-        Some(given) => {
-            ensure!(
-                given == name,
-                "the plan does not match this request, or the offsets have changed: call again without `plan`"
-            );
-            plan.execute(&context.admin, &group).await?;
-            Answer::new("The offsets were changed.")
-        }
-    };
-    let answer = plan.warning(position).into_iter().fold(answer, Answer::note);
-    let is_done = arguments.text("plan").is_some();
-    Ok(answer.with("executed", is_done).list("moves", &plan.moves, &arguments))
+    let mut given = arguments.values().clone();
+    if given.contains_key("time") {
+        given.insert("time".to_owned(), timestamp(&arguments)?.into());
+    }
+    listed::run(catalog::find("reset_group_offsets").context("unknown action")?, &context, given.into()).await
 }
