@@ -2,7 +2,7 @@
 import { ACTIONS } from "./actions.js";
 import { about, api, failed, h, may, path, say } from "./dom.js";
 import { commandBox, commandLine } from "./command.js";
-import { field, plain } from "./fields.js";
+import { field } from "./fields.js";
 import { stringify } from "./json.js";
 
 /** Runs an action, and returns its result. */
@@ -123,5 +123,5 @@ export const editProperty = (name, given, entry) => act(name, given, {
   title: `Change ${entry.name}`, verb: "Change",
   parameters: [{ name: "value", kind: "text", required: false, doc: "Durations and sizes can include a unit, such as 7d or 1GiB. Leave the field empty to reset the property to its default." }],
   fields: { value: { value: entry.sensitive ? "" : entry.value ?? "" } },
-  values: ({ value }) => value == null ? { unset: [entry.name] } : { set: { [entry.name]: plain(entry.name, value) } },
+  values: ({ value }) => value == null ? { unset: [entry.name] } : { set: { [entry.name]: value } },
 });

@@ -71,6 +71,3 @@ export function field(parameter, own = {}) {
   const optional = !parameter.required && h("span", { class: "muted" }, " optional");
   return { element: h("div", { class: own.half ? "field half" : "field", hidden: !!own.hidden }, h("label", { for: id }, title, optional), unit ? h("div", { class: "quantity" }, control, unit) : control, doc), control, value };
 }
-
-/** The server converts the units of a property. */
-export const plain = (name, text) => text;

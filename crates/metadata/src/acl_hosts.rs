@@ -84,8 +84,8 @@ pub fn host_address(address: IpAddr) -> String {
     }
 }
 
-/// Java's spelling of an ACL's host, if the host is a single address with another spelling. Kafka 4.4.0 and most earlier
-/// releases compare the text, so that such a host matches no client there.
+/// Java's spelling of an ACL's host, if the host is a single address with another spelling. Kafka 4.4.0 and most
+/// earlier releases compare the text, so that such a host matches no client there.
 #[doc(hidden)]
 #[must_use]
 pub fn respelled(host: &str) -> Option<String> {

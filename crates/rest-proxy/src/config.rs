@@ -57,7 +57,7 @@ const UNSERVED: &[Unserved] = &[
 
 /// The properties of the schema registry's client.
 const REGISTRY: &[Row] = rows! {
-    "schema.registry.url": List = "http://localhost:8081", High, "Schema registry URLs.";
+    "schema.registry.url": List = "http://localhost:8081", High, "Schema registry URLs. The default applies only with the brokers at localhost:9092.";
     "schema.registry.basic.auth.credentials.source": String = "URL" where OneOf(&["URL", "USER_INFO", ""]), Low, "Source of the schema registry credentials: the registry URL, or `schema.registry.basic.auth.user.info`.";
     "schema.registry.basic.auth.user.info": Password = none, Low, "Schema registry credentials, as `user:password`.";
     "schema.registry.ignored.rules": List = "", Low, "Names of schema rules that writers skip. Otherwise, a rule that checks, encrypts or changes data makes writes fail.";

@@ -103,7 +103,11 @@ pub(super) const ACTIONS: &[Action] = &[
             GROUP,
             must("to", Kind::OneOf(&["earliest", "latest", "offset", "time", "shift"]), "New position"),
             may("offset", Kind::Number(0, i64::MAX), "The offset for to=offset"),
-            may("time", Kind::Number(0, i64::MAX), "The time for to=time, as Unix time in milliseconds"),
+            may(
+                "time",
+                Kind::Number(0, i64::MAX),
+                "The time for to=time: a UTC date such as 2026-01-31T12:30, or Unix time",
+            ),
             may(
                 "shift",
                 Kind::Number(i64::MIN, i64::MAX),

@@ -44,7 +44,7 @@ pub(super) const ACTIONS: &[Action] = &[
             may(
                 "at",
                 Kind::Number(0, i64::MAX),
-                "Return the latest record as of this time, as Unix time in milliseconds",
+                "Return the latest record as of this time: a UTC date such as 2026-01-31T12:30, or Unix time",
             ),
             may("partition", Kind::Number(0, 2_147_483_647), "Only this partition"),
         ],

@@ -142,7 +142,11 @@ pub(super) const ACTIONS: &[Action] = &[
             TOPIC,
             may("partition", Kind::Number(0, 2_147_483_647), "Only this partition"),
             may("offset", Kind::Number(0, i64::MAX), "Delete the records before this offset"),
-            may("time", Kind::Number(0, i64::MAX), "Delete the records before this time, as Unix time in milliseconds"),
+            may(
+                "time",
+                Kind::Number(0, i64::MAX),
+                "Delete the records before this time: a UTC date such as 2026-01-31T12:30, or Unix time",
+            ),
             DRY_RUN,
             PLAN,
         ],

@@ -108,14 +108,9 @@ fn past_time(text: &str) -> Result<i64, String> {
     if let Some(age) = text.strip_suffix("ago") {
         return Ok(now_ms - units::period(age)?);
     }
-    let text = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
-    let has_zone =
-        text.get(10..).is_some_and(|time| time.contains(['Z', 'z', '+', '-'])) || text.parse::<i64>().is_ok();
-    match units::timestamp(&text) {
-        Ok(ms) if has_zone && ms > now_ms => Err(format!("{} is in the future", Utc(ms))),
-        Ok(ms) if has_zone => Ok(ms),
-        _ => Err("expected a time with its zone, such as 2026-01-31T12:30Z or 2026-01-31T13:30+01:00, or \"2h ago\""
-            .to_owned()),
+    match ottla_admin::date_time::zoned_timestamp(text) {
+        Ok(ms) if ms > now_ms => Err(format!("{} is in the future", Utc(ms))),
+        outcome => outcome.map_err(|expected| format!("{expected}, or \"2h ago\"")),
     }
 }
 

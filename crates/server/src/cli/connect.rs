@@ -1,6 +1,6 @@
 //! Connects the tools to a cluster.
 
-mod local;
+pub(super) mod local;
 mod selection;
 
 use std::collections::BTreeMap;

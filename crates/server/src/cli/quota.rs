@@ -9,7 +9,7 @@ use ottla_admin::security::{DEFAULT_ENTITY, quota_entity};
 use ottla_client::admin::QuotaEntity;
 use serde::Serialize;
 
-use super::connect::{ConnectArgs, key_value};
+use super::connect::ConnectArgs;
 use super::preview::confirm_each;
 use crate::output::{OutputArgs, Table, is_typed};
 
@@ -86,7 +86,7 @@ pub(crate) struct RemoveArgs {
 }
 
 fn quota(text: &str) -> Result<(String, f64), String> {
-    let (key, value) = key_value(text)?;
+    let (key, value) = super::units::property(text)?;
     value.trim().parse().map(|value| (key, value)).map_err(|_| format!("`{value}` is not a number"))
 }
 

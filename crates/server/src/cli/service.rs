@@ -89,6 +89,13 @@ impl ServiceFlags {
     }
 }
 
+/// Whether a server must do without the service on localhost that is the default of a property, because its brokers
+/// belong to another cluster.
+#[cfg(any(feature = "rest-proxy", feature = "sql"))]
+pub(super) fn lacks_service(settings: &Settings, property: &str, client: &ottla_client::ClientConfig) -> bool {
+    settings.get(property).is_none() && !super::connect::local::are_default_brokers(&client.bootstrap_servers.join(","))
+}
+
 /// Passes the properties to `set` with their references resolved, and logs warnings.
 pub(super) fn apply(
     settings: &Settings,

@@ -28,7 +28,11 @@ async fn begin(args: &SqlServerArgs) -> anyhow::Result<SqlServer> {
     config.set("bootstrap.servers", "localhost:9092")?;
     config.set("client.id", "sql")?;
     let state_limits = super::service_memory::fit_sql();
-    args.service.apply("KSQL_", |key, value| config.set(key, value))?;
+    let settings = args.service.read("KSQL_")?;
+    service::apply(&settings, |key, value| config.set(key, value))?;
+    if service::lacks_service(&settings, "ksql.connect.url", &config.client) {
+        config.connect_url.clear();
+    }
     if let Some((on_disk, in_memory)) = state_limits.filter(|_| config.state_memory_max_bytes == u64::MAX) {
         let has_directory = config.properties.get("ksql.streams.state.dir").is_some_and(|path| !path.is_empty());
         config.state_memory_max_bytes = if has_directory { on_disk } else { in_memory };

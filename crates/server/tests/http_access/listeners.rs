@@ -36,7 +36,8 @@ const SERVERS: [(&str, u16); 4] = [
     ("ottla.sql.listener", 8088),
 ];
 
-/// The routes of the schema registry, the REST proxy and the SQL server. `T` stands for a topic, and `C` for the cluster.
+/// The routes of the schema registry, the REST proxy and the SQL server. `T` stands for a topic, and `C` for the
+/// cluster.
 const ROUTES: [(u16, &str); 3] = [
     (
         8081,

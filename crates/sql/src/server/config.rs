@@ -76,7 +76,7 @@ properties! {
     "ksql.queries.file": String = none, Medium => queries_file: Option<String> as optional,
         "A file of statements to run in headless mode. The server accepts no other statements.";
     "ksql.connect.url": String = "http://localhost:8083", Medium => connect_url: String,
-        "URL of the Connect worker.";
+        "URL of the Connect worker. The default applies only with the brokers at localhost:9092.";
     "access.control.allow.origin": String = "", Low => allowed_origin: String,
         "The origin allowed to make cross-origin requests, or `*` for any origin.";
     "ottla.sql.state.max.bytes": Long = none where AtLeast(0), Medium => state_max: StateMax as state_max,

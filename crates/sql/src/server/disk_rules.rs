@@ -8,7 +8,7 @@
 
 use ottla_streams::runtime::Grant;
 
-const MAX_BYTES: &str = "ottla.sql.state.max.bytes";
+pub(super) const MAX_BYTES: &str = "ottla.sql.state.max.bytes";
 /// Without [`MAX_BYTES`], the internal topics of a query may take this part of a disk.
 const PART_OF_DISK: u64 = 4;
 /// Queries leave this part of a disk free, or these bytes if that is less. Both exceed the margin of a broker.

@@ -9,12 +9,12 @@ use ottla_streams::store::{StateBudget, StateLimit};
 use parking_lot::Mutex;
 
 use super::config::{SqlConfig, StateMax};
+use super::disk_rules::MAX_BYTES;
 
 /// The property with the directory, as queries read it.
 const DIRECTORY: &str = "ksql.streams.state.dir";
 /// The properties of a node, which errors name.
 const OWN_DIRECTORY: &str = "ottla.sql.state.dir";
-const MAX_BYTES: &str = "ottla.sql.state.max.bytes";
 const MAX_MEMORY: &str = "ottla.sql.state.memory.max.bytes";
 /// Ends the name of the file that the server of a service locks. The prefix of the service precedes it.
 const LOCK: &str = "lock";

@@ -23,7 +23,7 @@ rows! {
         "Directory for SQL query state. Default: the path of the first log directory with the suffix `-sql`.";
     "ottla.sql.state.max.bytes": Long = none where AtLeast(16_777_216), Medium, ReadOnly,
         yes("server::config_effects::sql::state_of_queries"),
-        "Maximum disk space for the state of all SQL queries, in bytes. A query that exceeds the limit is stopped. Default: 10% of the file system.";
+        "Maximum disk space for the state of all SQL queries, in bytes. A query that exceeds the limit is stopped. Default: 10% of the file system. It also limits the internal topics of each query in each log directory, by default to 25% of its file system.";
     "ottla.sql.state.memory.max.bytes": Long = none where AtLeast(16_777_216), Medium, ReadOnly,
         yes("server::config_effects::sql::state_in_memory"),
         "Maximum memory for the state of all SQL queries, in bytes, including caches and state that is not stored on disk. A query that exceeds the limit is stopped. If it is not set, 256 MiB, or less on a node with little memory.";

@@ -29,6 +29,11 @@ fn is_default(list: &str, port: u16) -> bool {
     ports.is_some_and(|ports| ports.contains(&port))
 }
 
+/// Whether these are the brokers to which the default ports on localhost belong.
+pub(in crate::cli) fn are_default_brokers(list: &str) -> bool {
+    is_default(list, BROKER_PORT)
+}
+
 /// Whether the properties have a URL for the service other than its default.
 fn is_elsewhere(service: &Service, properties: &BTreeMap<String, String>) -> bool {
     properties.get(&service.url_key()).is_some_and(|urls| !is_default(urls, service.port))
@@ -62,7 +67,7 @@ impl ConnectArgs {
         let other = match self.named_brokers() {
             Some(_) => {
                 let brokers = self.bootstrap_server();
-                (!is_default(&brokers, BROKER_PORT)).then(|| format!("the brokers at {brokers}"))
+                (!are_default_brokers(&brokers)).then(|| format!("the brokers at {brokers}"))
             }
             None => {
                 SERVICES.iter().find(|service| is_elsewhere(service, services)).map(|it| format!("this {}", it.name))

@@ -46,7 +46,7 @@ struct Target {
     /// Reset to this offset
     #[arg(long, value_name = "OFFSET")]
     to_offset: Option<i64>,
-    /// Reset to the first record at or after this time: Unix time in milliseconds or a UTC date, such as 2026-01-31
+    /// Reset to the first record at or after this time: a UTC date such as 2026-01-31T12:30, or Unix time
     #[arg(long, value_name = "TIME", value_parser = units::timestamp)]
     to_timestamp: Option<i64>,
     /// Shift forward by N records, or backward if N is negative; from the log start if nothing is committed
@@ -60,7 +60,7 @@ impl Target {
         match (self.to_offset, self.shift_by, self.to_timestamp) {
             (Some(offset), ..) => json!({ "to": "offset", "offset": offset.max(0) }),
             (_, Some(by), _) => json!({ "to": "shift", "shift": by }),
-            (.., Some(ms)) => json!({ "to": "time", "time": ms }),
+            (.., Some(ms)) => json!({ "to": "time", "time": ottla_admin::date_time::Utc(ms).to_string() }),
             _ if self.to_latest => json!({ "to": "latest" }),
             _ => json!({ "to": "earliest" }),
         }

@@ -24,6 +24,9 @@ pub(super) struct Worker(HttpClient);
 impl Worker {
     /// `login` is the header `Authorization` of the request.
     pub(super) fn new(config: &SqlConfig, login: Option<&str>) -> Result<Self, Fault> {
+        if config.connect_url.is_empty() {
+            return Err(Fault::server("Connectors require a Connect worker. Set ksql.connect.url on the server."));
+        }
         // Reads files.
         task::blocking_here(|| {
             let own = credentials(config)?;

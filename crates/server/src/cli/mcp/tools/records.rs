@@ -42,7 +42,7 @@ const GET: Tool = Tool {
         may(
             "time",
             Kind::Text,
-            "Return the latest record as of this time: a UTC date such as 2026-01-31T12:30, or Unix time in milliseconds",
+            "Return the latest record as of this time: a UTC date such as 2026-01-31T12:30, or Unix time",
         ),
         may("partition", Kind::Number(0, 2_147_483_647), "Only this partition"),
         may("limit", Kind::Number(1, 500), "Maximum number of records with `all`; defaults to 20"),
@@ -68,11 +68,7 @@ const READ: Tool = Tool {
             "Start position: `latest` (the default) returns the latest records, newest first; other values read forward from that position, oldest first",
         ),
         may("offset", Kind::Number(0, i64::MAX), "The offset for from=offset"),
-        may(
-            "time",
-            Kind::Text,
-            "The time for from=time: a UTC date such as 2026-01-31T12:30, or Unix time in milliseconds",
-        ),
+        may("time", Kind::Text, "The time for from=time: a UTC date such as 2026-01-31T12:30, or Unix time"),
         may("key", Kind::Text, "Only records with exactly this key; prefix hex bytes with `0x`"),
         may(
             "contains",
@@ -294,7 +290,7 @@ mod tests {
             (json!({ "from": "earliest" }), Start::Earliest),
             (json!({ "offset": 7 }), Start::Offset(7)),
             (json!({ "time": "1970-01-02" }), Start::Time(86_400_000)),
-            (json!({ "from": "time", "time": 5 }), Start::Time(5)),
+            (json!({ "from": "time", "time": 1_799_439_401 }), Start::Time(1_799_439_401_000)),
             (json!({ "next": "back 0:1" }), Start::Latest),
             (json!({ "next": "on 0:1" }), Start::Earliest),
         ] {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use ottla_actions::catalog;
 
-use super::{Context, Effect, Tool, listed, timestamp};
+use super::{Context, Effect, Tool, listed};
 use crate::cli::mcp::answer::{Answer, LIMIT, SKIP};
 use crate::cli::mcp::parameters::{Arguments, Kind, may, must};
 
@@ -19,11 +19,7 @@ pub(super) const TOOLS: &[Tool] = &[Tool {
         must("group", Kind::Text, "Group ID"),
         must("to", Kind::OneOf(&["earliest", "latest", "offset", "time", "shift"]), "New position"),
         may("offset", Kind::Number(0, i64::MAX), "The offset for to=offset"),
-        may(
-            "time",
-            Kind::Text,
-            "The time for to=time: a UTC date such as 2026-01-31T12:30, or Unix time in milliseconds",
-        ),
+        may("time", Kind::Text, "The time for to=time: a UTC date such as 2026-01-31T12:30, or Unix time"),
         may(
             "shift",
             Kind::Number(i64::MIN, i64::MAX),
@@ -39,9 +35,6 @@ pub(super) const TOOLS: &[Tool] = &[Tool {
 }];
 
 async fn reset(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
-    let mut given = arguments.values().clone();
-    if given.contains_key("time") {
-        given.insert("time".to_owned(), timestamp(&arguments)?.into());
-    }
+    let given = arguments.values().clone();
     listed::run(catalog::find("reset_group_offsets").context("unknown action")?, &context, given.into()).await
 }
