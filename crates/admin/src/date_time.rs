@@ -64,10 +64,22 @@ pub fn period(text: &str) -> Result<i64, String> {
         let minutes = text.trim().replace('M', "m");
         return Err(format!("`M` could mean minutes or months: use {minutes} for minutes, or days such as 30d"));
     }
+    if !is_iso_8601 && has_grouped_digits(&lower) {
+        return Err(format!("`{text}` could have a thousands separator or a fraction: write it without either"));
+    }
     let ms = if lower == "0" { Some(0) } else { span_ms(&lower) };
     // The sign of `-0.1ms` is lost by rounding.
     ms.filter(|ms| *ms >= 0 && !lower.starts_with('-') && !lower.ends_with("ago"))
         .ok_or_else(|| format!("`{text}` is not a duration such as 90s, 10min, 12h or 30d"))
+}
+
+/// Whether a duration has a number such as `8,760h` or `8.760h`. In seconds, three decimals are milliseconds.
+fn has_grouped_digits(text: &str) -> bool {
+    text.match_indices([',', '.']).any(|(at, separator)| {
+        let (after, is_after_digit) = (&text[at + 1..], text[..at].ends_with(|c: char| c.is_ascii_digit()));
+        let unit = after.trim_start_matches(|c: char| c.is_ascii_digit());
+        is_after_digit && after.len() - unit.len() == 3 && (separator == "," || !unit.trim_start().starts_with('s'))
+    })
 }
 
 /// As [`period`]. A whole number without a unit is milliseconds.
@@ -119,6 +131,17 @@ pub fn minute(ms: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_thousands_separator_is_not_taken_for_a_fraction() {
+        for text in ["8,760h", "8.760h", "1,440 min", "604,800s", "86,400,000ms", "1d 1.000ms"] {
+            assert!(period(text).unwrap_err().contains("thousands separator"), "{text}");
+        }
+        assert_eq!(
+            ["1.5h", "1,5h", "1.500s", "1h, 100min"].map(period),
+            [5_400_000, 5_400_000, 1_500, 9_600_000].map(Ok)
+        );
+    }
 
     #[test]
     fn a_time_may_have_an_offset() {
