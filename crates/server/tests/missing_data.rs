@@ -90,6 +90,18 @@ fn formatting_at_startup_is_an_explicit_choice() {
     });
 }
 
+#[test]
+fn the_cluster_id_of_a_container_does_not_replace_one_of_several_disks() {
+    let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dirs = format!("{},{}", text(first.path()), text(&second.path().join("data")));
+    Runtime::new(2).unwrap().block_on(async {
+        let mut server = node(&[("log.dirs", &dirs)], &[("CLUSTER_ID", CLUSTER_ID)]).await;
+        serve(&mut server).await;
+        fs::remove_dir_all(second.path().join("data")).unwrap();
+        assert!(refusal(&mut server).await.contains("--ignore-formatted"));
+    });
+}
+
 /// `ottla storage format` would format the directory in the file.
 #[test]
 fn no_format_command_is_printed_for_a_directory_that_the_file_does_not_name() {

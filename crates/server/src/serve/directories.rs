@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   formatted    must belong to this node and to one cluster; an id that meta.properties lacks is added
-//!   empty        refused, unless the node may format it: see `Configuration::may_format`
+//!   empty        refused if its disk is not mounted, or the node may not format it: see `Configuration::may_format`
 //!   other files  refused
 //!   unreadable   offline, as long as another one can be used
 //! ```
@@ -21,7 +21,7 @@ use rustix::fs::Access;
 
 use super::configuration::Configuration;
 use super::founding::Founding;
-use super::unformatted;
+use super::{mounts, unformatted};
 use crate::formatting;
 
 const METADATA_LOG: &str = "__cluster_metadata-0";
@@ -130,7 +130,18 @@ fn checked(configuration: &Configuration) -> anyhow::Result<Inspected> {
             metadata.display()
         );
     }
-    if let Some((_, known)) = formatted.first().filter(|_| !empty.is_empty() && !configuration.may_format()) {
+    if let Some((dir, point)) = empty.iter().find_map(|dir| Some((dir, mounts::missing_above(dir)?))) {
+        bail!(
+            "log directory {} is empty, and {}, which {} lists as a mount point, is not mounted: mount the disk, or \
+             specify another directory in log.dirs",
+            dir.display(),
+            point.path.display(),
+            point.named_in.display()
+        );
+    }
+    // `CLUSTER_ID` allows a first start. It does not explain why one of several disks is empty.
+    let may_add = configuration.auto_format.unwrap_or(configuration.file.is_none());
+    if let Some((_, known)) = formatted.first().filter(|_| !empty.is_empty() && !may_add) {
         bail!(unformatted::some(configuration, &empty, &known.cluster_id));
     }
     Ok(Inspected { formatted, empty, unusable })

@@ -27,6 +27,10 @@ broker.rack: null
 {{- end }}
 log.dirs: {{ join "," $directories }}
 metadata.log.dir: null
+{{- if gt (len $directories) 1 }}
+{{- /* A volume can be added later. guard-volumes.sh detects one that is missing. */}}
+ottla.auto.format.enable: "true"
+{{- end }}
 controller.quorum.voters: {{ include "ottla.quorum" $ }}
 controller.listener.names: CONTROLLER
 inter.broker.listener.name: INTERNAL
