@@ -131,7 +131,7 @@ jobs:
         with:
           distribution: temurin
           java-version: 25
-      - run: helm lint --strict packaging/helm/ottla --set image.repository=ottla
+      - run: helm lint --strict packaging/helm/ottla --set image.repository=ottla,networkPolicy.clients=any
       - run: helm package packaging/helm/ottla --destination artifacts
       - run: python3 -m pip wheel --no-deps --wheel-dir artifacts ./packaging/pytest
       - run: mvn --batch-mode --file packaging/junit -DskipTests package && cp packaging/junit/target/*.jar artifacts

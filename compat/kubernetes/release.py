@@ -71,6 +71,8 @@ class Release:
         api("/api/v1/namespaces", "POST", {"metadata": {"name": namespace, "labels": labels}})
 
     def helm(self, verb: str, *flags: str) -> str:
+        if verb == "template":
+            flags = ("--set=networkPolicy.clients=any", *flags)
         return helm(verb, "ottla", CHART, "--namespace", self.namespace, BASE_VALUES, *flags)
 
     def upgrade(self, values: str) -> None:

@@ -73,15 +73,20 @@ class NetworkPolicy(unittest.TestCase):
         return re.sub("#.*", "", rendered).split("- ports: ")[1:]
 
     def test_only_the_release_reaches_the_controllers(self) -> None:
-        for flags in [[], ["--set=controllers.enabled=true"], ["--set=networkPolicy=null"], [ALL_OPTIONS]]:
+        for flags in [[], ["--set=controllers.enabled=true"], [ALL_OPTIONS]]:
             with self.subTest(flags):
-                internal, clients = self.rules(*flags)
+                internal, clients = self.rules("--set=networkPolicy.clients=any", *flags)
                 self.assertIn("{port: 9093}", internal)
                 self.assertIn('"app.kubernetes.io/instance":"ottla"', internal)
                 ranges = re.findall(r"\{port: (\d+)(?:, endPort: (\d+))?}", clients)
                 ports = {port for first, last in ranges for port in range(int(first), int(last or first) + 1)}
                 self.assertEqual(set(range(1, 65536)) - ports, {9091, 9093})
                 self.assertNotIn("from:", clients)
+
+    def test_a_rendering_without_a_cluster_opens_nothing_by_default(self) -> None:
+        for flags in [[], ["--set=networkPolicy=null"]]:
+            with self.subTest(flags), self.assertRaisesRegex(RuntimeError, "set networkPolicy.clients"):
+                self.rules(*flags)
 
     def test_clients_can_be_restricted(self) -> None:
         _, clients = self.rules('--set-json=networkPolicy.clients=[{"podSelector":{}}]')

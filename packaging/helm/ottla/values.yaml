@@ -110,8 +110,8 @@ security:
 networkPolicy:
   # Closes the controller listener and the internal listener to Pods outside of the release.
   enabled: true
-  # Who can reach the other ports of the nodes, as the `from` list of a NetworkPolicy. Default: everyone.
-  # Include Prometheus, and the Pods of Connect and SQL.
+  # Who can reach the other ports of the nodes, as the `from` list of a NetworkPolicy, or `any`.
+  # Include Prometheus, and the Pods of Connect and SQL. The default is `any` if Helm finds no other policy.
   clients: []
 
 external:
