@@ -147,7 +147,7 @@ async fn act(
         ("describe_console", _) => status::describe(context),
         ("node_figures", _) => status::figures(context.observed()?, &arguments),
         ("node_health", _) => status::health(&context.cluster),
-        ("list_client_metrics", _) => json!(context.observed()?.node.client_metrics()),
+        ("list_client_metrics", _) => status::client_metrics(context)?,
         // The responses of these actions are streams of rows.
         ("select_rows", _) => {
             return Ok(stream("application/x-ndjson", catalog::rows(&context.scope(), &arguments).await?));

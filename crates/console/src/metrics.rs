@@ -11,10 +11,11 @@ use ottla_http::{ApiError as _, Bearer, Caller, Incoming, Reply, Request, reply}
 use crate::server::Console;
 
 /// The labels whose values are protected, and the permission that shows a series with one.
-const PROTECTED: [(&str, Operation, ResourceType); 5] = [
+const PROTECTED: [(&str, Operation, ResourceType); 6] = [
     ("topic", Operation::Describe, ResourceType::Topic),
     ("group", Operation::Describe, ResourceType::Group),
     ("consumergroup", Operation::Describe, ResourceType::Group),
+    ("query", Operation::DescribeConfigs, ResourceType::Cluster),
     ("user", Operation::DescribeConfigs, ResourceType::Cluster),
     ("client_id", Operation::DescribeConfigs, ResourceType::Cluster),
 ];

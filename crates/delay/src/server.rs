@@ -72,7 +72,10 @@ impl Server {
         }
         let service = Service::new(format!("server {:08x}", random::next_u64() >> 32), config.max_bytes);
         let targets = Arc::new(Targets { admin: Admin::with_cluster(Cluster::lazy(&config.client)?), names, service });
-        config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials());
+        config
+            .http
+            .follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials(), None)
+            .map_err(|error| Error::Invalid(error.to_string()))?;
         let http = async { HttpServer::start("delay", config.http.addresses().await?, Arc::clone(&targets)).await };
         let http = http.await.map_err(|error| Error::Invalid(error.to_string()))?;
         Ok(Self { http, targets })

@@ -261,22 +261,38 @@ impl HttpConfig {
         Ok(())
     }
 
-    /// Unless `listeners` is set, listens only on loopback if other machines would get more than Kafka gives them: the
-    /// brokers are on loopback, or the server has credentials for them and does not authenticate its own clients.
-    pub fn follow_brokers(&mut self, brokers: &[String], has_credentials: bool) {
+    /// Unless `listeners` is set, keeps the server from giving other machines more than Kafka gives them. Beside
+    /// brokers on loopback, it listens on loopback. `advertised` is a host under which it announces itself to other
+    /// servers.
+    ///
+    /// # Errors
+    /// If the operator must choose: other machines may need the server, and would gain access through it.
+    pub fn follow_brokers(
+        &mut self,
+        brokers: &[String],
+        has_credentials: bool,
+        advertised: Option<&str>,
+    ) -> io::Result<()> {
         let has_users = self.authentication.is_basic || self.authentication.is_bearer;
-        let without_scheme = |broker: &String| broker.rsplit("://").next().unwrap_or_default().to_owned();
-        let reason = match brokers.iter().map(without_scheme).all(|broker| is_loopback(host_of(&broker))) {
-            _ if self.is_listed || !self.first.is_everywhere() => return,
-            true => "its brokers are on loopback",
-            false if has_credentials && !has_users => "it logs in to Kafka, but does not authenticate its own clients",
-            false => return,
+        let is_local = |address: &str| is_loopback(host_of(address.rsplit("://").next().unwrap_or_default()));
+        let reason = match brokers.iter().all(|broker| is_local(broker)) {
+            _ if self.is_listed || !self.first.is_everywhere() => return Ok(()),
+            true if advertised.is_none_or(is_local) => {
+                tracing::info!("listening on loopback like the brokers; to change that, set listeners={}", self.first);
+                self.first.host = Ipv4Addr::LOCALHOST.to_string();
+                return Ok(());
+            }
+            true => "the brokers are on loopback, but the server advertises another address",
+            false if has_credentials && !has_users => {
+                "every client of the server would get the permissions of its Kafka user, because authentication.method \
+                 is not set"
+            }
+            false => return Ok(()),
         };
-        let everywhere = self.first.to_string();
-        tracing::info!(
-            "the server listens only on loopback because {reason}; to change that, set listeners={everywhere}"
-        );
-        self.first.host = Ipv4Addr::LOCALHOST.to_string();
+        let port = self.first.port;
+        let remedy =
+            format!("set listeners=http://127.0.0.1:{port} for this machine, or listeners={} for all", self.first);
+        Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{reason}: {remedy}")))
     }
 
     /// The place among [`Self::listeners`] of the listener for other servers: the first if none was set.
@@ -406,14 +422,17 @@ mod tests {
             ("PLAINTEXT://127.0.0.2:1,[::1]:2", false, ("authentication.method", "BASIC"), "127.0.0.1"),
             ("localhost:9092", true, ("listeners", "http://:1"), "0.0.0.0"),
             ("localhost:9092,kafka:9092", false, ("port", "1"), "0.0.0.0"),
-            ("kafka:9092", true, ("port", "1"), "127.0.0.1"),
+            ("kafka:9092", true, ("port", "1"), "refused"),
             ("kafka:9092", true, ("authentication.method", "BEARER"), "0.0.0.0"),
         ] {
             let mut config = HttpConfig::new(8081);
             assert_eq!(config.set(name, value), Ok(true));
-            config.follow_brokers(&Vec::from_iter(brokers.split(',').map(str::to_owned)), has_credentials);
-            assert_eq!(config.host, host, "{brokers} {has_credentials} {name}");
+            let outcome =
+                config.follow_brokers(&Vec::from_iter(brokers.split(',').map(str::to_owned)), has_credentials, None);
+            assert_eq!(outcome.map_or("refused", |()| &config.host), host, "{brokers} {has_credentials} {name}");
         }
+        let advertising = |host| HttpConfig::new(1).follow_brokers(&["localhost:9092".to_owned()], false, Some(host));
+        assert!(advertising("http://localhost:1").is_ok() && advertising("worker-1").is_err());
     }
 
     #[test]

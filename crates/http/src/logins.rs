@@ -160,14 +160,17 @@ impl Verified {
         self.0.get_or_init(|| (Arc::clone(logins), login.clone()));
     }
 
-    /// Completes when the user has been removed, or the password replaced. A check that fails revokes nothing.
+    /// Completes when the user has been removed or the password replaced, or when that is unknown twice in a row.
     pub(crate) async fn revoked(self) {
         let Some((logins, login)) = self.0.get() else { return std::future::pending().await };
+        let mut has_failed = false;
         loop {
             time::sleep(VALID_FOR).await;
-            if logins.groups(login).await == Ok(None) {
-                return;
-            }
+            has_failed = match logins.groups(login).await {
+                Ok(Some(_)) => false,
+                Err(_) if !has_failed => true,
+                Ok(None) | Err(_) => return,
+            };
         }
     }
 }
@@ -212,6 +215,25 @@ mod tests {
             assert_eq!(questions(), 4);
             assert!(!check("alice", "").await && !check("", "wonder").await && check("alice", "wonder").await);
             assert_eq!(questions(), 4, "a wrong password does not end the login of its user");
+        });
+    }
+
+    #[test]
+    fn a_response_ends_if_its_login_cannot_be_checked() {
+        #[derive(Debug)]
+        struct Unavailable;
+
+        impl Logins for Unavailable {
+            fn check<'l>(&'l self, _: &'l Login) -> Checking<'l> {
+                Box::pin(async { Err("unavailable".to_owned()) })
+            }
+        }
+
+        Sim::new(1).run(async {
+            let (verified, began) = (Verified::default(), Instant::now());
+            verified.set(&ValidLogins::of(Arc::new(Unavailable)), &of("alice", "wonder"));
+            verified.revoked().await;
+            assert_eq!(began.elapsed().as_secs(), 2 * VALID_FOR.as_secs());
         });
     }
 

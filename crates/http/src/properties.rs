@@ -5,7 +5,7 @@ use ottla_config::{Row, Unserved, rows};
 
 /// The properties that [`HttpConfig`](crate::HttpConfig) reads.
 pub(crate) const ROWS: &[Row] = rows! {
-    "listeners": List = none, High, "Addresses to listen on, as `http://HOST:PORT` or `https://HOST:PORT`. Defaults to `port` on all interfaces; or on 127.0.0.1 if the brokers are on loopback, or if the server has Kafka credentials but no `authentication.method`.";
+    "listeners": List = none, High, "Addresses to listen on, as `http://HOST:PORT` or `https://HOST:PORT`. Defaults to `port` on all interfaces, or on 127.0.0.1 if the brokers are on loopback. Required if the server has credentials for remote brokers, but no `authentication.method`.";
     "port": Int = none where Between(0, 65_535), Low, "Port to listen on if `listeners` is not set.";
     "ssl.keystore.location": String = none, High, "Path to the keystore. Changes to the file apply to new connections.";
     "ssl.keystore.password": Password = none, High, "Password for the keystore.";

@@ -77,7 +77,7 @@ pub(crate) fn of_console(reach: &Reach, local: IpAddr) -> Admission {
     let is_opened = !reach.config.ottla_console_hosts.is_empty();
     Admission {
         anonymous: reach.admits_anonymous(local) || is_opened && reach.is_unsecured(),
-        passwords: reach.has_sasl(local) || is_opened,
+        passwords: reach.accepts_passwords(local) || is_opened,
     }
 }
 

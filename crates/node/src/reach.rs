@@ -40,9 +40,14 @@ impl Reach {
         self.at(local).any(|listener| self.security.admits_anonymous(listener))
     }
 
-    /// Whether a listener at this address has SASL.
-    pub(crate) fn has_sasl(&self, local: IpAddr) -> bool {
-        self.at(local).any(|listener| !self.security.mechanisms(listener).is_empty())
+    /// Whether a listener at this address accepts every password that the node accepts. All listeners share the SCRAM
+    /// users, but each has its own PLAIN users.
+    pub(crate) fn accepts_passwords(&self, local: IpAddr) -> bool {
+        let offered = Vec::from_iter(self.at(local).flat_map(|listener| self.security.mechanisms(listener)));
+        let elsewhere = self.listeners.iter().filter(|(_, bound)| !reaches(local, *bound));
+        let mut others = elsewhere.flat_map(|(listener, _)| self.security.mechanisms(listener));
+        !offered.is_empty()
+            && others.all(|name| name != "PLAIN" && (!name.starts_with("SCRAM") || offered.contains(&name)))
     }
 
     /// Whether the node has neither an authorizer nor a listener that requires authentication.

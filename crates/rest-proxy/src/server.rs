@@ -27,7 +27,7 @@ pub async fn start(mut config: RestConfig) -> io::Result<RestProxy> {
     if config.propagates_logins {
         propagate(&mut config)?;
     }
-    config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials());
+    config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials(), None)?;
     let listening = Listening::bind(&config.http.addresses().await?).await?;
     RestProxy::serve(config, listening).await
 }

@@ -137,7 +137,11 @@ pub async fn start(options: Options) -> Result<Worker, StartError> {
     }
     check_required(&config, &mode)?;
     let rest = Rest::new(&config.allowed_origin, None);
-    config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials());
+    config.http.follow_brokers(
+        &config.client.bootstrap_servers,
+        config.client.security.has_credentials(),
+        config.advertised_host.as_deref(),
+    )?;
     let sockets = config.http.addresses().await?;
     let http = match HttpServer::start("connect", sockets.clone(), Arc::clone(&rest)).await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {

@@ -2,7 +2,9 @@
 
 use ottla_actions::catalog::{self, Action};
 use ottla_actions::parameters::Arguments;
-use ottla_actions::{Host as _, Neighbour};
+use ottla_actions::{Fault, Host as _, Neighbour};
+use ottla_client::rights::{Operation, ResourceType};
+use ottla_http::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::context::Context;
@@ -54,6 +56,19 @@ fn offered(context: &Context) -> Option<Map<String, Value>> {
 pub(super) fn figures(cluster: &Cluster, arguments: &Arguments) -> Value {
     let points = cluster.history.lock().since(arguments.number("since").unwrap_or(0));
     json!({ "node_id": cluster.node.node_id(), "points": points })
+}
+
+/// Clients can put any name into the metrics that they push, so the user must be allowed to see all.
+pub(super) fn client_metrics(context: &Context) -> Result<Value, Fault> {
+    let actor = context.cluster.observer(&context.user)?;
+    let sees_all = |resource_type| actor.sees_resource(Operation::Describe, resource_type, "*");
+    if !sees_all(ResourceType::Topic) || !sees_all(ResourceType::Group) {
+        return Err(Fault::new(
+            StatusCode::FORBIDDEN,
+            "client metrics require Describe permission on all topics and groups",
+        ));
+    }
+    Ok(json!(context.cluster.node.client_metrics()))
 }
 
 pub(super) fn health(cluster: &Cluster) -> Value {

@@ -19,7 +19,7 @@ async fn begin(args: &ServiceArgs) -> anyhow::Result<HttpServer> {
     config.set("kafkastore.default.api.timeout.ms", "10000")?;
     args.apply("SCHEMA_REGISTRY_", |key, value| config.set_with_policy(&mut policy, key, value))?;
     config.http.audit = forward::start(&config.client);
-    config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials());
+    config.http.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials(), None)?;
     let RegistryConfig { http, topic, replication_factor, compatibility_level, client } = config;
     let listen = http.addresses().await?;
     let client = Box::new(move || Some(client.clone()));

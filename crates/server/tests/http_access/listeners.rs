@@ -281,7 +281,7 @@ fn the_image_admits_whom_kafka_admits() {
     let expected = [
         (0, "10.0.0.1:8082 GET /topics None"),
         (0, "10.0.0.1:8080 GET /metrics None"),
-        (1, "192.0.2.1:8080 GET /metrics Some(\"admin"),
+        (1, "127.0.0.1:8080 GET /metrics Some(\"admin"),
     ];
     check_all(Origin::Image, &expected);
 }

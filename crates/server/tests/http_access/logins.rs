@@ -79,6 +79,7 @@ fn the_metrics_show_what_the_acls_allow() {
         add(&admin, &[cluster, allow("alice", Operation::Read, ResourceType::Topic, "orders")]).await;
         eventually("alice sees her topic", async || read("/metrics").await.body.contains("topic=\"orders\"")).await;
         assert!(!read("/metrics").await.body.contains("payments"));
+        assert_eq!([read("/api/live").await.status, read("/api/clients").await.status], [200, 403]);
     });
     with_alice(|node, _| async move {
         let metrics = get(address(&node).unwrap(), "/metrics").await;

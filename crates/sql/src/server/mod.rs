@@ -88,7 +88,11 @@ pub struct SqlServer {
 /// # Errors
 /// When the address cannot be bound, or a property is wrong.
 pub async fn start(mut config: SqlConfig) -> io::Result<SqlServer> {
-    config.listener.follow_brokers(&config.client.bootstrap_servers, config.client.security.has_credentials());
+    config.listener.follow_brokers(
+        &config.client.bootstrap_servers,
+        config.client.security.has_credentials(),
+        config.advertised.as_deref(),
+    )?;
     let listening = Listening::bind(config.listener.addresses().await?.with_open_paths(&OPEN_PATHS)).await?;
     SqlServer::serve(config, listening).await
 }
