@@ -349,6 +349,8 @@ fn verifiers(config: &BrokerConfig, listener: &str) -> Verifiers {
     match config.listeners.iter().find(|own| own.name == listener) {
         Some(own) if of_nodes.any(|name| name == listener) => Verifiers::Nodes { host: own.advertised.host.clone() },
         Some(_) => Verifiers::Clients,
+        // With SASL, the controllers need no certificate from a broker.
+        None if has_sasl(config.controller_protocol) => Verifiers::Clients,
         None => Verifiers::Controllers,
     }
 }

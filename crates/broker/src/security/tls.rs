@@ -47,6 +47,8 @@ pub(super) struct Tls<C> {
     has_file_keystore: bool,
 }
 
+const IN_STEPS: &str = "Change the truststores of all nodes and their keystores in separate steps";
+
 /// What a listener needs to accept TLS connections.
 #[derive(Debug)]
 pub(super) struct Accepting {
@@ -77,6 +79,10 @@ impl<C> Tls<C> {
             if let Some(current) = in_use.map(|tls| tls.stores.clone()).or_else(at_startup) {
                 stores.check_replaces(&current, verifiers)?;
             }
+            if let Some(current) = in_use.filter(|tls| tls.config == *config) {
+                // The files have changed. Those of the other nodes may still be the old ones.
+                stores.check_accepts(&current.stores, verifiers).map_err(|cause| format!("{cause}. {IN_STEPS}"))?;
+            }
             let names = stores.config().certificate_names().map_err(|cause| cause.to_string())?;
             let old = in_use.filter(|old| !old.has_file_keystore).and_then(|old| old.names.as_ref());
             if let Some((old, new)) = old.zip(names.as_ref()) {
@@ -98,7 +104,7 @@ impl<C> Tls<C> {
     pub(super) fn conflict_with(&self, old: &Self, verifiers: &Verifiers) -> Option<String> {
         let is_changed = self.config != old.config && !old.has_file_keystore;
         let cause = is_changed.then(|| self.stores.check_coexists(&old.stores, verifiers).err())??;
-        Some(format!("{cause}. Change the truststores of all nodes and their keystores in separate steps"))
+        Some(format!("{cause}. {IN_STEPS}"))
     }
 }
 

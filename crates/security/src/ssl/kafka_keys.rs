@@ -12,7 +12,7 @@ use crate::store;
 pub enum UnreadableKey {
     #[error("the key is not in PKCS #8 format")]
     NotPkcs8,
-    #[error("it is an Ed25519 key in PEM format")]
+    #[error("it is an Ed25519 key in PEM format, which Kafka 4.4 and earlier cannot read")]
     Ed25519,
     #[error("the PEM text has several keys")]
     SeveralKeys,

@@ -70,15 +70,26 @@ impl LoadedStores {
         })
     }
 
+    /// Checks that these stores accept a node that still has the `current` ones.
+    ///
+    /// # Errors
+    /// Why they would reject it.
+    pub fn check_accepts(&self, current: &Self, verifiers: &Verifiers) -> Result<(), String> {
+        self.check_pair(current, self, current, verifiers)
+    }
+
+    fn check_pair(&self, shown: &Self, verifying: &Self, current: &Self, verifiers: &Verifiers) -> Result<(), String> {
+        let config = SslConfig { trust_store: verifying.config.trust_store.clone(), ..self.config.clone() };
+        Self { config, chain: shown.chain.clone() }.check_replaces(current, verifiers)
+    }
+
     /// Checks that a node with these stores and a node with the `current` ones accept each other.
     ///
     /// # Errors
     /// Why one of them would reject the other.
     pub fn check_coexists(&self, current: &Self, verifiers: &Verifiers) -> Result<(), String> {
-        [(self, current), (current, self)].into_iter().try_for_each(|(shown, verifying)| {
-            let config = SslConfig { trust_store: verifying.config.trust_store.clone(), ..self.config.clone() };
-            Self { config, chain: shown.chain.clone() }.check_replaces(current, verifiers)
-        })
+        self.check_pair(self, current, current, verifiers)?;
+        self.check_accepts(current, verifiers)
     }
 
     fn requirements<'a>(&self, verifiers: &'a Verifiers) -> Vec<Requirement<'a>> {
@@ -216,6 +227,8 @@ mod tests {
             for (to, next) in steps.iter().enumerate() {
                 assert_eq!(next.check_replaces(current, &nodes), Ok(()));
                 assert_eq!(next.check_coexists(current, &nodes).is_ok(), from.abs_diff(to) <= 1, "{from} to {to}");
+                let is_excluded = to == 3 && from < 2 || to == 0 && from >= 2;
+                assert_eq!(next.check_accepts(current, &nodes).is_err(), is_excluded, "{from} to {to}");
             }
         }
         assert!(stores(&of_old, &[&new], "required").check_replaces(&steps[0], &nodes).is_err());
