@@ -11,6 +11,7 @@ use ottla_audit::AuditLog;
 use ottla_config::effect::{self, Effect};
 use ottla_config::{Row, Unserved};
 use ottla_security::Secret;
+use ottla_security::ssl::renewal::Verifiers;
 use ottla_security::ssl::{ClientAuth, PrincipalMapper, SslConfig, SslError};
 
 use crate::admission::{Gate, Users};
@@ -49,6 +50,9 @@ pub struct HttpConfig {
     /// The audit log of the server.
     #[doc(hidden)]
     pub audit: AuditLog,
+    /// Whether the keystore is that of a node. A new certificate must then be trusted by the truststore.
+    #[doc(hidden)]
+    pub has_node_keystore: bool,
     ssl: Properties,
     /// The `ssl.*` properties of the whole process.
     shared_ssl: Properties,
@@ -212,6 +216,7 @@ impl HttpConfig {
             internal: None,
             authentication: Authentication::default(),
             audit: AuditLog::default(),
+            has_node_keystore: false,
             ssl: Properties::new(),
             shared_ssl: Properties::new(),
             hosts: Hosts::default(),
@@ -342,7 +347,8 @@ impl HttpConfig {
             true => {
                 let rules = PrincipalMapper::parse(self.ssl_property(PRINCIPAL_RULES).unwrap_or_default());
                 let rules = rules.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-                Some(Arc::new(Tls::new(self.ssl(), rules).map_err(io::Error::other)?))
+                let verifiers = if self.has_node_keystore { Verifiers::TrustingClients } else { Verifiers::Clients };
+                Some(Arc::new(Tls::new(self.ssl(), rules, verifiers).map_err(io::Error::other)?))
             }
             false => None,
         };

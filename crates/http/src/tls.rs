@@ -30,6 +30,7 @@ pub(crate) struct Tls {
     fingerprint: Mutex<[u8; 32]>,
     /// The content of those files.
     stores: Mutex<LoadedStores>,
+    verifiers: Verifiers,
     /// The names of users in their certificates.
     rules: PrincipalMapper,
     current: Mutex<Arc<TlsServerConfig>>,
@@ -60,7 +61,7 @@ fn read(ssl: &SslConfig) -> Result<Arc<TlsServerConfig>, SslError> {
 }
 
 impl Tls {
-    pub(crate) fn new(ssl: SslConfig, rules: PrincipalMapper) -> Result<Self, SslError> {
+    pub(crate) fn new(ssl: SslConfig, rules: PrincipalMapper, verifiers: Verifiers) -> Result<Self, SslError> {
         let unsupported = ssl.unsupported().join(", ");
         if !unsupported.is_empty() {
             tracing::warn!(unsupported, "ignoring unsupported TLS versions and cipher suites");
@@ -68,7 +69,7 @@ impl Tls {
         let fingerprint = Mutex::new(ssl.fingerprint());
         let stores = LoadedStores::read(&ssl)?;
         let (current, expiries) = (Mutex::new(read(stores.config())?), Mutex::new(expiries(stores.config())));
-        Ok(Self { ssl, fingerprint, stores: Mutex::new(stores), rules, current, expiries })
+        Ok(Self { ssl, fingerprint, stores: Mutex::new(stores), verifiers, rules, current, expiries })
     }
 
     /// Does the handshake with a client.
@@ -112,7 +113,7 @@ impl Tls {
             return Ok(());
         }
         let stores = LoadedStores::read(&self.ssl)?;
-        (stores.check_replaces(&self.stores.lock(), &Verifiers::Clients))
+        (stores.check_replaces(&self.stores.lock(), &self.verifiers))
             .map_err(|cause| SslError::Invalid { property: "ssl.keystore.location", cause })?;
         *self.current.lock() = read(stores.config())?;
         *self.expiries.lock() = expiries(stores.config());

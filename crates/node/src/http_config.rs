@@ -29,6 +29,7 @@ pub(crate) fn http_config(config: &BrokerConfig, key: &str, listener: &HttpListe
     };
     let of_node = names().filter(is_inherited).filter_map(|name| Some((name, config.settings.get(name)?)));
     let mut http = HttpConfig::new(listener.bind.port);
+    http.has_node_keystore = own.iter().all(|(name, _)| group(name) != "ssl.keystore");
     for (name, setting) in of_node.chain(own.iter().copied()) {
         let refused = |expected| anyhow!("{}: `{key}.{name}`: expected {expected}", setting.origin);
         http.set(name, setting.value.trim()).map_err(refused)?;

@@ -19,6 +19,8 @@ use crate::certificate::Certificate;
 pub enum Verifiers {
     /// Clients, whose truststores are unknown.
     Clients,
+    /// Clients that trust the same authorities as the server.
+    TrustingClients,
     /// Nodes that connect to each other with the same truststore. They reach this one at `host`.
     Nodes { host: String },
     /// The controllers, to which this broker only connects.
@@ -95,6 +97,7 @@ impl LoadedStores {
     fn requirements<'a>(&self, verifiers: &'a Verifiers) -> Vec<Requirement<'a>> {
         let roles = match verifiers {
             Verifiers::Clients => Vec::new(),
+            Verifiers::TrustingClients => vec![Peer::Server(None)],
             Verifiers::Controllers => vec![Peer::Client],
             Verifiers::Nodes { host } => {
                 let named = self.config.checks_host.then_some(Peer::Server(Some(host)));

@@ -216,6 +216,7 @@ fn a_keystore_file_that_would_be_rejected_waits_for_its_truststore() {
         ("ssl.truststore.location", &*path("truststore")),
         ("listener.name.controller.ssl.keystore.location", &*path("of-controller")),
         ("listener.name.controller.ssl.truststore.location", old),
+        ("ottla.http.listener", "https://127.0.0.1:0"),
     ];
     with_node(&secured("CLIENTS:SSL,CONTROLLER:SSL", &stores), |node| async move {
         let serves = async |address, trusted| {
@@ -226,8 +227,15 @@ fn a_keystore_file_that_would_be_rejected_waits_for_its_truststore() {
         // Each listener has a configuration for its server, and one for the connections through it.
         eventually("both are refused", async || node.server.log().matches("certificates_refused").count() == 4).await;
         assert!(serves(node.server.address(), old).await && serves(node.server.controller_address(), old).await);
-        assert!(!node.server.log().contains("certificates_reloaded"));
+        let logs = async |text: &str| eventually(text, async || node.server.log().contains(text)).await;
+        logs("failed to reload the HTTP server's keystore").await;
+        assert!(!node.server.log().contains("reloaded"));
+        // The other nodes still have the old certificate.
         copy(new, "truststore");
+        logs("in separate steps").await;
+        assert!(serves(node.server.address(), old).await);
+        fs::write_atomically(path("truststore"), [old, new].map(|file| fs::read(file).unwrap()).concat()).unwrap();
+        logs("reloaded the HTTP server's keystore").await;
         eventually("the keystore is retried", async || serves(node.server.address(), new).await).await;
     });
 }
