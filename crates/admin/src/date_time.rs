@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use ottla_delay::times::span_ms;
+use ottla_delay::times::{span_ms, units_after_group};
 use ottla_protocol::iso8601;
 pub use ottla_protocol::iso8601::Utc;
 
@@ -64,22 +64,15 @@ pub fn period(text: &str) -> Result<i64, String> {
         let minutes = text.trim().replace('M', "m");
         return Err(format!("`M` could mean minutes or months: use {minutes} for minutes, or days such as 30d"));
     }
-    if !is_iso_8601 && has_grouped_digits(&lower) {
+    // In seconds, three decimals are milliseconds.
+    let has_point = units_after_group(&lower, '.').any(|unit| !unit.starts_with('s'));
+    if has_point || units_after_group(&lower, ',').next().is_some() {
         return Err(format!("`{text}` could have a thousands separator or a fraction: write it without either"));
     }
     let ms = if lower == "0" { Some(0) } else { span_ms(&lower) };
     // The sign of `-0.1ms` is lost by rounding.
     ms.filter(|ms| *ms >= 0 && !lower.starts_with('-') && !lower.ends_with("ago"))
         .ok_or_else(|| format!("`{text}` is not a duration such as 90s, 10min, 12h or 30d"))
-}
-
-/// Whether a duration has a number such as `8,760h` or `8.760h`. In seconds, three decimals are milliseconds.
-fn has_grouped_digits(text: &str) -> bool {
-    text.match_indices([',', '.']).any(|(at, separator)| {
-        let (after, is_after_digit) = (&text[at + 1..], text[..at].ends_with(|c: char| c.is_ascii_digit()));
-        let unit = after.trim_start_matches(|c: char| c.is_ascii_digit());
-        is_after_digit && after.len() - unit.len() == 3 && (separator == "," || !unit.trim_start().starts_with('s'))
-    })
 }
 
 /// As [`period`]. A whole number without a unit is milliseconds.

@@ -21,8 +21,19 @@ pub fn duration_ms(value: &[u8]) -> Option<i64> {
 /// As [`duration_ms`], with a unit. Months and years have no fixed length, and are rejected.
 #[must_use]
 pub fn span_ms(text: &str) -> Option<i64> {
-    let span: Span = text.parse().ok()?;
+    let span: Span = text.parse().ok().filter(|_| units_after_group(text, ',').next().is_none())?;
     round_up(span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_nanos())
+}
+
+/// The rest of a duration after each number such as `8,760`, whose separator may or may not start a fraction. ISO 8601
+/// has no thousands separator.
+pub fn units_after_group(text: &str, separator: char) -> impl Iterator<Item = &str> {
+    let is_iso_8601 = text.trim_start_matches(['+', '-']).starts_with(['P', 'p']);
+    text.match_indices(separator).filter(move |_| !is_iso_8601).filter_map(|(at, _)| {
+        let (after, is_digit) = (&text[at + 1..], |c: char| c.is_ascii_digit());
+        let unit = after.trim_start_matches(is_digit);
+        (text[..at].ends_with(is_digit) && after.len() - unit.len() == 3).then(|| unit.trim_start())
+    })
 }
 
 fn round_up(nanoseconds: i128) -> Option<i64> {
@@ -58,6 +69,7 @@ mod tests {
         for text in ["5400000", "90m", "90 min", "1h30m0s", "1.5h", "PT1H30M", "\"PT90M\""] {
             assert_eq!(duration_ms(text.as_bytes()), Some(5_400_000), "{text}");
         }
+        assert_eq!([duration_ms(b"1,000s"), duration_ms(b"PT1,500S")], [None, Some(1_500)]);
         assert_eq!(duration_ms(b"86400000"), duration_ms(b"1d"));
         assert_eq!(duration_ms(&250_i64.to_be_bytes()), Some(250));
         assert_eq!(duration_ms(b"-5"), Some(-5));

@@ -57,7 +57,7 @@ pub(super) const ACTIONS: &[Action] = &[
         effect: Effect::Adds,
         parameters: &[
             TARGET,
-            may("default_delay", Kind::Text, "Delay of records without a delivery header, such as 30m, or none"),
+            may("default_delay", Kind::Text, "Delay of records without a header: 30m, milliseconds, or none"),
             may("max_delay", Kind::Text, "Longest valid delay; 31d by default"),
             may("retention", Kind::Text, "Age at which delivered records leave the waiting topic; 7d by default"),
             may("due_since", Kind::Text, "If the checkpoint was lost: deliver the records due from this time on"),
