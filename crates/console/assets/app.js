@@ -84,6 +84,9 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+// The history would restore a page with its records after the user has logged out.
+addEventListener("pageshow", (event) => { if (event.persisted) { main.replaceChildren(); location.reload(); } });
+
 show(false);
 watchCluster();
 about().then((known) => {

@@ -169,7 +169,9 @@ impl Verified {
             has_failed = match logins.groups(login).await {
                 Ok(Some(_)) => false,
                 Err(_) if !has_failed => true,
-                Ok(None) | Err(_) => return,
+                Ok(None) | Err(_) => {
+                    return tracing::info!(user = login.user, "ending a response whose login is no longer valid");
+                }
             };
         }
     }

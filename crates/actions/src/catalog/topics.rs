@@ -326,6 +326,9 @@ async fn preview_delete(scope: Arc<Scope>, arguments: Arguments) -> Result<Previ
         .saying([format!(
             "Deletes topic {name} with {partitions} and all records, including any that are still arriving."
         )])
+        .saying(name.starts_with('_').then(|| {
+            "The name suggests the topic of a service, which would lose its schemas, connectors or queries.".to_owned()
+        }))
         .saying(pending.loss))
 }
 

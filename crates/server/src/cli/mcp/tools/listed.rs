@@ -41,6 +41,10 @@ pub(super) async fn call(action: &'static Action, context: &Context, arguments: 
 }
 
 pub(super) async fn run(action: &'static Action, context: &Context, mut given: Value) -> anyhow::Result<Answer> {
+    let topic = given["topic"].as_str().filter(|topic| action.effect == Effect::Destroys && topic.starts_with('_'));
+    if let Some(topic) = topic {
+        anyhow::bail!("internal topics such as {topic} store the state of brokers and services: use the command line");
+    }
     // An assistant destroys only what it has previewed.
     if action.has_preview()
         && given["plan"].is_null()
