@@ -13,7 +13,7 @@ use crate::{config_providers, formatting, properties_file};
 /// All directories of the only voter are empty. `cluster_id` is for a new cluster.
 pub(super) fn founder(configuration: &Configuration, empty: &[PathBuf], cluster_id: &str) -> String {
     let step = step(configuration, cluster_id, quorum_flag(&configuration.broker, " --standalone"));
-    format!("{}. To create a new, empty cluster, {step}", observed(empty))
+    format!("{}. To create a new, empty cluster, {step}{}", observed(empty), users(&configuration.broker))
 }
 
 /// All directories of a node that needs other controllers are empty.
@@ -35,7 +35,10 @@ pub(super) fn member(
             "{observed}. If most voters have lost their disks, use `ottla storage recover`. If only this disk is lost, \
              and all other controllers are running, {step}"
         ),
-        false => format!("{observed}. All nodes of a cluster need the same cluster ID. For a new node, {step}"),
+        false => format!(
+            "{observed}. If the disk is lost, see \"Lost disk\" in the manual. All nodes of a cluster need the same \
+             cluster ID. For a new node, {step}"
+        ),
     }
 }
 
@@ -43,6 +46,18 @@ pub(super) fn member(
 pub(super) fn some(configuration: &Configuration, empty: &[PathBuf], cluster_id: &str) -> String {
     let flags = format!(" --ignore-formatted{}", quorum_flag(&configuration.broker, " --no-initial-controllers"));
     format!("{}. For a new disk, {}", observed(empty), step(configuration, cluster_id, &flags))
+}
+
+/// A new cluster has no SCRAM users, so not even its nodes could log in.
+fn users(config: &BrokerConfig) -> &'static str {
+    let has_scram = config
+        .settings
+        .iter()
+        .any(|(name, setting)| name.ends_with("sasl.enabled.mechanisms") && setting.value.contains("SCRAM"));
+    match has_scram {
+        true => ". It has no users, so format it with --add-scram for the nodes' user and for an administrator",
+        false => "",
+    }
 }
 
 fn observed(empty: &[PathBuf]) -> String {
