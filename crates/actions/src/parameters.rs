@@ -55,7 +55,7 @@ pub const fn must(name: &'static str, kind: Kind, doc: &'static str) -> Paramete
 pub fn schema(parameters: &[Parameter]) -> Value {
     let property = |parameter: &Parameter| {
         let mut schema = match parameter.kind {
-            _ if parameter.name == quantities::TIME => json!({ "type": "string" }),
+            _ if quantities::is_time(parameter.name) => json!({ "type": "string" }),
             Kind::Text | Kind::Document => json!({ "type": "string" }),
             Kind::Secret => json!({ "type": "string", "format": "password" }),
             Kind::Number(least, most) => {
@@ -255,7 +255,7 @@ impl Parameter {
     /// The parameter for the forms of the console.
     pub(crate) fn describe(&self) -> Value {
         let (kind, values) = match self.kind {
-            _ if self.name == quantities::TIME => ("time", Value::Null),
+            _ if quantities::is_time(self.name) => ("time", Value::Null),
             Kind::Text => ("text", Value::Null),
             Kind::Document => ("document", Value::Null),
             Kind::Secret => ("secret", Value::Null),
@@ -303,7 +303,7 @@ impl Parameter {
         match self.kind {
             Kind::Text | Kind::Document | Kind::Secret => expect(text(value).is_some(), "a string"),
             Kind::Number(least, most) => {
-                let given = if self.name == quantities::TIME { number(value) } else { value.as_i64() };
+                let given = if quantities::is_time(self.name) { number(value) } else { value.as_i64() };
                 let fits = given.is_some_and(|number| (least..=most).contains(&number));
                 expect(fits, &format!("an integer from {least} to {most}"))
             }

@@ -5,8 +5,10 @@ use ottla_admin::date_time::{Utc, millis, timestamp, zoned_timestamp};
 use ottla_admin::units::{property_value, size};
 use serde_json::Value;
 
-/// The name of the argument that is a point in time.
-pub(super) const TIME: &str = "time";
+/// Whether the argument with this name is a point in time.
+pub(super) fn is_time(name: &str) -> bool {
+    ["time", "at"].contains(&name)
+}
 
 /// Converts a time to a UTC date, which shows what was understood, and durations and sizes to plain numbers. Converting
 /// the result again does not change it.
@@ -24,7 +26,7 @@ pub(super) fn normalize(name: &str, value: &mut Value) -> Result<(), String> {
         _ => return Ok(()),
     };
     *value = match name {
-        TIME => Utc(timestamp(&text)?).to_string().into(),
+        _ if is_time(name) => Utc(timestamp(&text)?).to_string().into(),
         "due_since" => Utc(zoned_timestamp(&text)?).to_string().into(),
         "default_delay" if text == "none" => return Ok(()),
         "default_delay" | "max_delay" | "retention" => millis(&text)?.to_string().into(),

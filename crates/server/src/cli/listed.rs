@@ -348,7 +348,7 @@ mod tests {
     /// A value for each parameter.
     fn example(parameter: &Parameter) -> Value {
         match parameter.kind() {
-            _ if ["time", "due_since"].contains(&parameter.name()) => json!("2026-01-31T12:30Z"),
+            _ if ["time", "at", "due_since"].contains(&parameter.name()) => json!("2026-01-31T12:30Z"),
             _ if ["default_delay", "max_delay", "retention"].contains(&parameter.name()) => json!("7d"),
             Kind::Number(least, most) => json!(7_i64.clamp(least, most)),
             Kind::Flag => json!(true),
