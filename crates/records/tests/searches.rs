@@ -130,9 +130,13 @@ fn what_is_shown_is_found_and_compares_by_type() {
                 ("value.ratio", format!("'{:.3}'", (cents + step) as f64 / 100.0)),
                 ("value.event_at", format!("'{}+{hours:02}{zone}'", local(ms + step * 500, hours))),
                 ("timestamp", quoted(&local(ms + step * 500, 0).replace('T', " ").replace(".000", "Z"))),
-                ("timestamp", (ms + step).to_string()),
             ] {
                 assert_order(&decoder, &record, field, &literal, 0.cmp(&step)).await;
+            }
+            // A shorter number is more likely to be in seconds.
+            match ms + step {
+                long @ 1_000_000_000_000.. => assert_order(&decoder, &record, "timestamp", &long.to_string(), 0.cmp(&step)).await,
+                short => assert!(Filter::default().with_condition(&format!("timestamp = {short}")).is_err()),
             }
         }
     });

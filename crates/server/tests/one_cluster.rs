@@ -81,7 +81,7 @@ fn no_command_combines_a_named_address_with_the_defaults_of_another_cluster() {
     let record =
         r#"-H 'Content-Type: application/vnd.kafka.avro.v2+json' -d '{"value_schema_id":1,"records":[{"value":7}]}'"#;
     for (server, port, request, property) in [
-        ("rest-proxy", 8182, format!("curl -s localhost:8182/topics/pay {record}"), "schema.registry.url"),
+        ("rest-proxy", 8182, format!("! curl -s localhost:8182/topics/pay {record}"), "schema.registry.url"),
         ("sql-server", 8188, "! ottla sql http://localhost:8188 -e 'SHOW CONNECTORS;'".to_owned(), "ksql.connect.url"),
     ] {
         page += &format!("<!-- test server: {port} -->\n```sh\nottla {server} -b localhost:9192 --port {port}\n```\n");
