@@ -349,6 +349,7 @@ mod tests {
     fn example(parameter: &Parameter) -> Value {
         match parameter.kind() {
             _ if ["time", "at", "due_since"].contains(&parameter.name()) => json!("2026-01-31T12:30Z"),
+            _ if ["since_ms", "until_ms"].contains(&parameter.name()) => json!(1_769_862_600_000_i64),
             _ if ["default_delay", "max_delay", "retention"].contains(&parameter.name()) => json!("7d"),
             Kind::Number(least, most) => json!(7_i64.clamp(least, most)),
             Kind::Flag => json!(true),
