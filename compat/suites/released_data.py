@@ -248,6 +248,12 @@ def schema_context(release: str) -> None:
     expect(json.loads(stored["schema"])["fields"], [{"name": "payee", "type": "int"}])
 
 
+def views(release: str) -> None:
+    takings = [("cup", 5.75), ("jar", 1.0), ("pot", 9.0)]
+    expect(sorted((row[0], float(row[-1])) for row in pull("SELECT * FROM takings;")), takings)
+    expect([len(pull("SELECT * FROM podium;")), len(read("lines"))], [2, 100])
+
+
 def appends(release: str) -> None:
     run("kcat", "-b", BROKER, "-P", "-t", "small", stdin="200001\n")
     expect_sequence("small", 200_001)
@@ -275,6 +281,7 @@ RELEASES: dict[str, list[Callable[[str], None]]] = {
     "7e6ff98f": [audit_log, profile, topic_query],
     "ba7f1b76": [open_window, foreign_key_join],
     "1bde49d5": [stored_null_rules, final_window, schema_context],
+    "cb05c31d": [views],
 }
 
 
