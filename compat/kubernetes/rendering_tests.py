@@ -17,16 +17,16 @@ EXTERNAL = "--set=external.enabled=true,external.type=NodePort,external.allowPla
 TOPIC = '{"apiVersion":"kafka.strimzi.io/v1","kind":"KafkaTopic","metadata":{"name":"declared"}}'
 # The flags of `helm template`, and the start of the SHA-256 digest of its output.
 RENDERINGS = {
-    "defaults": ([], "893a26b200f628c4"),
-    "single": (["--set=replicas=1,fullnameOverride=kafka,antiAffinity=false"], "08f94d121a00f28c"),
+    "defaults": ([], "ec663bf97ec56baa"),
+    "single": (["--set=replicas=1,fullnameOverride=kafka,antiAffinity=false"], "2a449cd90efb4f74"),
     "large": (
         ["--set=replicas=7,storage.className=fast,updateStrategy=OnDelete,upgradeCheck=false"],
-        "86044e4b3396c76f",
+        "d9697a8f0993b84c",
     ),
-    "servers": ([EXTERNAL, "--set=connect.enabled=true,sql.enabled=true"], "5bb834b4565e98d4"),
-    "declared": ([f"--set-json=apply=[{TOPIC}]", "--set=schemaRegistry.enabled=false"], "0e526cbcb5d51ddc"),
-    "secured": ([ALL_OPTIONS], "80439e9f38ca7733"),
-    "zones": ([ALL_OPTIONS, "--set=rack.spreadVoters=false,pod.affinity.podAffinity.a=b"], "354e4cd07957ed20"),
+    "servers": ([EXTERNAL, "--set=connect.enabled=true,sql.enabled=true"], "a3fc38c443bf36f3"),
+    "declared": ([f"--set-json=apply=[{TOPIC}]", "--set=schemaRegistry.enabled=false"], "eeb245278908a364"),
+    "secured": ([ALL_OPTIONS], "6fc0952e3facccbe"),
+    "zones": ([ALL_OPTIONS, "--set=rack.spreadVoters=false,pod.affinity.podAffinity.a=b"], "701acc38e44a4b6c"),
 }
 
 
