@@ -170,7 +170,10 @@ impl Verified {
                 Ok(Some(_)) => false,
                 Err(_) if !has_failed => true,
                 Ok(None) | Err(_) => {
-                    return tracing::info!(user = login.user, "ending a response whose login is no longer valid");
+                    return tracing::info!(
+                        user = login.user,
+                        "ending a response whose login is invalid or cannot be verified"
+                    );
                 }
             };
         }

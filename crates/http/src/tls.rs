@@ -113,8 +113,11 @@ impl Tls {
             return Ok(());
         }
         let stores = LoadedStores::read(&self.ssl)?;
-        (stores.check_replaces(&self.stores.lock(), &self.verifiers))
-            .map_err(|cause| SslError::Invalid { property: "ssl.keystore.location", cause })?;
+        let current = self.stores.lock().clone();
+        (stores
+            .check_replaces(&current, &self.verifiers)
+            .and_then(|()| stores.check_accepts(&current, &self.verifiers)))
+        .map_err(|cause| SslError::Invalid { property: "ssl.keystore.location", cause })?;
         *self.current.lock() = read(stores.config())?;
         *self.expiries.lock() = expiries(stores.config());
         *self.stores.lock() = stores;

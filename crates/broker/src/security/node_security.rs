@@ -25,7 +25,7 @@ use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::principal::InvalidRule;
 use ottla_security::ssl::reloadable::ClientStores;
 use ottla_security::ssl::renewal::Verifiers;
-use ottla_security::ssl::{SslConfig, SslError};
+use ottla_security::ssl::{ClientAuth, SslConfig, SslError};
 use ottla_security::{ClientSecurity, TlsClientConfig};
 use parking_lot::Mutex;
 
@@ -346,11 +346,11 @@ impl NodeSecurity {
 /// Who verifies the certificate of a listener, and that of the connections through it.
 fn verifiers(config: &BrokerConfig, listener: &str) -> Verifiers {
     let mut of_nodes = config.controller_listener_names.first().into_iter().chain([&config.inter_broker_listener_name]);
+    let asks_for_certificates = || ssl_config(&config.settings, listener).client_auth != ClientAuth::None;
     match config.listeners.iter().find(|own| own.name == listener) {
         Some(own) if of_nodes.any(|name| name == listener) => Verifiers::Nodes { host: own.advertised.host.clone() },
         Some(_) => Verifiers::Clients,
-        // With SASL, the controllers need no certificate from a broker.
-        None if has_sasl(config.controller_protocol) => Verifiers::Clients,
+        None if has_sasl(config.controller_protocol) && !asks_for_certificates() => Verifiers::Clients,
         None => Verifiers::Controllers,
     }
 }

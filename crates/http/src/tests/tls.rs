@@ -188,6 +188,27 @@ fn a_failed_reload_is_repeated_without_another_change_of_the_files() {
 }
 
 #[test]
+fn the_stores_of_a_node_change_their_authority_only_through_a_truststore_with_both() {
+    Runtime::new(1).unwrap().block_on(async {
+        let (old, new) = (Authority::new(), Authority::new());
+        let (key_store, trust_store) = (old.issue("127.0.0.1"), old.path("ca.pem"));
+        let mut config = HttpConfig::new(0);
+        config.has_node_keystore = true;
+        let stores = [("ssl.keystore.location", &*key_store), ("ssl.truststore.location", &trust_store)];
+        for (name, value) in stores.into_iter().chain([("listeners", "https://127.0.0.1:0")]) {
+            config.set(name, value).unwrap();
+        }
+        let tls = config.addresses().await.unwrap().tls.unwrap();
+        let authorities = [&old, &new].map(|authority| authority.issuer.pem());
+        fs::write_atomically(&key_store, fs::read(new.issue("127.0.0.1")).unwrap()).unwrap();
+        for (trusted, is_accepted) in [(&authorities[..1], false), (&authorities[1..], false), (&authorities, true)] {
+            fs::write_atomically(&trust_store, trusted.concat()).unwrap();
+            assert_eq!(tls.reload_if_changed().is_ok(), is_accepted, "{} authorities", trusted.len());
+        }
+    });
+}
+
+#[test]
 fn a_certificate_outside_its_validity_period_does_not_replace_the_one_in_use() {
     Runtime::new(2).unwrap().block_on(async {
         let authority = Authority::new();
