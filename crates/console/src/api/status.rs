@@ -68,7 +68,16 @@ pub(super) fn client_metrics(context: &Context) -> Result<Value, Fault> {
             "client metrics require Describe permission on all topics and groups",
         ));
     }
-    Ok(json!(context.cluster.node.client_metrics()))
+    // An ACL can still deny a single name.
+    let is_visible = |attribute: &str| {
+        let value = attribute.split_once('=').map_or(attribute, |(_, value)| value);
+        [ResourceType::Topic, ResourceType::Group].iter().all(|of| actor.sees_resource(Operation::Describe, *of, value))
+    };
+    let mut clients = context.cluster.node.client_metrics();
+    for client in &mut clients {
+        client.metrics.retain(|name, _| name.split(['{', ',', '}']).skip(1).all(is_visible));
+    }
+    Ok(json!(clients))
 }
 
 pub(super) fn health(cluster: &Cluster) -> Value {
