@@ -250,7 +250,7 @@ def schema_context(release: str) -> None:
 
 def views(release: str) -> None:
     takings = [("cup", 5.75), ("jar", 1.0), ("pot", 9.0)]
-    expect(sorted((row[0], float(row[-1])) for row in pull("SELECT * FROM takings;")), takings)
+    expect(sorted((row[0], float(row[1])) for row in pull("SELECT * FROM takings;")), takings)
     expect([len(pull("SELECT * FROM podium;")), len(read("lines"))], [2, 100])
 
 
