@@ -231,6 +231,10 @@ fn run_released_examples(at_terminal: bool) {
             continue;
         }
         assert!(Command::new("tar").arg("-xf").arg(&archive).current_dir(&manual).status().unwrap().success());
+        // The upgrade step for a node that starts from a properties file on an empty directory.
+        let page = manual.path().join("docs/operate/tiered-storage.md");
+        let formatting = "log.dirs=tiered --set ottla.auto.format.enable=true";
+        fs::write_atomically(&page, fs::read_to_string(&page).unwrap().replace("log.dirs=tiered", formatting)).unwrap();
         println!("the examples of {commit}");
         run_examples(manual.path(), at_terminal);
     }
