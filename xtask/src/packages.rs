@@ -135,7 +135,10 @@ mod tests {
             Vec::from_iter(folders)
         };
         assert_eq!(of("crates/sql/src/lib.rs"), ["node", "server", "simulator", "sql", "xtask"]);
-        assert_eq!(of("crates/connect/src/lib.rs"), ["connect", "connectors", "server", "simulator", "xtask"]);
+        assert_eq!(
+            of("crates/connect-worker/src/lib.rs"),
+            ["connect-worker", "connectors", "server", "simulator", "xtask"]
+        );
         assert_eq!(of("crates/connect-api/tests/main.rs"), ["connect-api", "xtask"]);
         assert_eq!(of("README.md"), ["server", "xtask"]);
         assert_eq!(of("Cargo.lock").len(), all.len());

@@ -38,7 +38,7 @@ mod tests {
 
     /// The crates that applications depend on.
     const APPLICATION_CRATES: [&str; 6] =
-        ["ottla-client", "ottla-connect", "ottla-connect-api", "ottla-connect-worker", "ottla-serde", "ottla-streams"];
+        ["ottla-client", "ottla-connect-api", "ottla-connect-worker", "ottla-serde", "ottla-streams"];
 
     #[test]
     fn exactly_the_application_crates_and_their_dependencies_are_publishable() {

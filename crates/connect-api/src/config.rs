@@ -41,7 +41,7 @@ pub struct InvalidConfig {
 
 impl From<InvalidConfig> for DataError {
     fn from(invalid: InvalidConfig) -> Self {
-        Self(invalid.to_string())
+        Self::needs_operator(invalid)
     }
 }
 

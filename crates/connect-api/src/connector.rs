@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_schemas::json::Json;
 
 use crate::config::{Config, ConfigKey, InvalidConfig, Unserved, effect};
 use crate::data::Record;
 use crate::position::CompactRecord;
-use crate::sink::{Adapter, Sink};
+use crate::sink::Sink;
 use crate::{DataError, Health, History, HistoryTopic, Work};
 
 /// The direction of a connector.
@@ -78,7 +77,7 @@ pub type Offsets = BTreeMap<(String, i32), i64>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Errant {
     /// Its index among the records that were [pending](crate::sink::Progress::pending) before the call, followed by
-    /// those of the call's batch. A [`SinkTask`] reports the pending records in [`SinkTask::unjudged`].
+    /// those of the call's batch.
     pub place: usize,
     /// The cause.
     pub cause: DataError,
@@ -143,6 +142,17 @@ pub trait Plugin: Debug + Send + Sync {
         let _ = config;
         false
     }
+    /// The class of the converter for keys, values and headers, unless the connector's configuration names one.
+    /// `None` selects the worker's converters.
+    fn default_converter(&self) -> Option<&'static str> {
+        None
+    }
+    /// Recognizes the records of a source connector that are the changes of a table's rows. The worker creates their
+    /// topics with compaction, so that retention deletes no current row.
+    fn row_changes(&self, config: &Config) -> Option<fn(&Record) -> bool> {
+        let _ = config;
+        None
+    }
     /// The files and directories on the worker's machine that a connector with this configuration uses.
     fn files(&self, config: &Config) -> Vec<String> {
         let _ = config;
@@ -161,12 +171,8 @@ pub trait Plugin: Debug + Send + Sync {
         let _ = (config, offsets);
         Err(DataError::new(format!("{} has no source tasks", self.class())))
     }
-    /// Makes a task. Every sink connector defines it, or else [`Self::sink_task`].
+    /// Makes a task. Every sink connector defines it.
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
-        Ok(Box::new(Adapter(self.sink_task(config)?)))
-    }
-    /// Makes a task with the older interface. The default of [`Self::sink`] calls it.
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
         let _ = config;
         Err(DataError::new(format!("{} has no sink tasks", self.class())))
     }
@@ -329,102 +335,6 @@ pub trait SourceTask: Debug + Send {
     }
     /// The task is not polled again: it closes its connections, and undoes what nobody needs after it.
     fn stop(&mut self) -> Work<'_, ()> {
-        Box::pin(async {})
-    }
-}
-
-/// Writes into the target system. New connectors implement [`Sink`] instead; the worker runs both.
-///
-/// ```text
-///   put, flush ──> errant ──> unjudged ──> rewound      after each put and flush
-///                   flush ──> offsets                    before a commit
-///                             close                      when partitions move to other tasks, and at the end
-/// ```
-/// Only `put` and `flush` are needed by a task that has written all records when `put` returns.
-pub trait SinkTask: Debug + Send {
-    /// Takes the guard that the task asks before it uses servers which others have named. It comes before the first
-    /// records.
-    fn guard(&mut self, guard: Arc<dyn Guard>) {
-        let _ = guard;
-    }
-    /// The handle through which the task reports its retries. The worker asks for it once.
-    #[doc(hidden)]
-    fn health(&self) -> Health {
-        Health::default()
-    }
-    /// Reports the consumer's `max.poll.interval.ms`, after which the worker cancels a write and restarts the task.
-    #[doc(hidden)]
-    fn max_poll_interval(&mut self, interval: Duration) {
-        let _ = interval;
-    }
-    /// Reports the topics that the records of the next [`Self::put`] were read from, in the order of the records.
-    #[doc(hidden)]
-    fn origins(&mut self, origins: Vec<Origin>) {
-        let _ = origins;
-    }
-    /// Takes records. It may keep them until [`Self::flush`].
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>>;
-    /// The records that the target system refuses, each once. The worker skips them, or fails the task, as
-    /// `errors.tolerance` says.
-    fn errant(&mut self) -> Vec<Errant> {
-        Vec::new()
-    }
-    /// How many of the last records the target system may still refuse.
-    fn unjudged(&self) -> usize {
-        0
-    }
-    /// The offsets from which the worker reads partitions again, because the task has dropped their records. Each is
-    /// returned once.
-    fn rewound(&mut self) -> Offsets {
-        Offsets::new()
-    }
-    /// How long the task waits for records. Then the worker calls [`Self::put`] without any. `None` waits forever.
-    fn patience(&self) -> Option<Duration> {
-        None
-    }
-    /// Writes all that it has kept. The worker commits the offsets after it.
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>>;
-    /// The offsets to commit, if the task keeps records beyond [`Self::flush`]. `None` commits those of all records.
-    fn offsets(&self) -> Option<Offsets> {
-        None
-    }
-    /// Whether a task with its own [`Self::offsets`] needs [`Self::group_offsets`] for a partition before it gets the
-    /// next records.
-    #[doc(hidden)]
-    fn needs_group_offset(&self, topic: &str, partition: i32) -> bool {
-        let _ = (topic, partition);
-        false
-    }
-    /// Reports committed offsets of the connector's group: on request, and after a commit of [`Self::offsets`].
-    #[doc(hidden)]
-    fn group_offsets(&mut self, offsets: Offsets) -> Work<'_, Result<(), DataError>> {
-        let _ = offsets;
-        Box::pin(async { Ok(()) })
-    }
-    /// Whether the task wants a commit now, and then a call of [`Self::committed`].
-    fn wants_commit(&self) -> bool {
-        false
-    }
-    /// The commit that the task wanted has succeeded: its partitions still belong to it, and no other task writes their
-    /// records.
-    fn committed(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
-    }
-    /// As [`SourceTask::needs_user`], for the error of the last put.
-    #[doc(hidden)]
-    fn needs_user(&self) -> bool {
-        false
-    }
-    /// Writes the records that the task keeps beyond [`Self::flush`] for a deleted topic. They cannot be read again.
-    #[doc(hidden)]
-    fn finish_topic<'a>(&'a mut self, topic: &'a str) -> Work<'a, Result<(), DataError>> {
-        let _ = topic;
-        Box::pin(async { Ok(()) })
-    }
-    /// Drops the records of partitions that other tasks read from now on, from the committed offsets.
-    /// It must not write them. The last call can follow a write that the worker has canceled.
-    fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
-        let _ = partitions;
         Box::pin(async {})
     }
 }

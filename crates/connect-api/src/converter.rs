@@ -6,9 +6,12 @@ use ottla_schemas::{Import, SchemaType};
 
 use crate::data::Data;
 use crate::framing::{Headers, SchemaId, SchemaKey};
-use crate::{ClassifiedError, DataError, ErrorClass, Work};
+use crate::{DataError, ErrorClass, Work};
 
 /// Makes bytes of data, and data of bytes. One instance converts keys, another values.
+///
+/// An [unclassified](ErrorClass::Unclassified) error means that the record is invalid. A converter that depends on a
+/// server must give the errors of that server another class.
 pub trait Converter: Debug + Send + Sync {
     /// The bytes of a record's key or value; `None` is a null.
     fn to_bytes<'a>(&'a self, topic: &'a str, data: &'a Data) -> Work<'a, Result<Option<Vec<u8>>, DataError>>;
@@ -29,25 +32,15 @@ pub trait Converter: Debug + Send + Sync {
         None
     }
 
-    /// As [`Self::to_bytes`], with the class of an error. A converter that depends on a server must override it.
-    #[doc(hidden)]
-    fn to_bytes_classified<'a>(
-        &'a self,
-        topic: &'a str,
-        data: &'a Data,
-    ) -> Work<'a, Result<Option<Vec<u8>>, ClassifiedError>> {
-        Box::pin(async move { self.to_bytes(topic, data).await.map_err(ClassifiedError::invalid_record) })
-    }
-
-    /// As [`Self::to_data`], with the record's headers, which can identify the schema, and with the class of an error.
+    /// As [`Self::to_data`], with the record's headers, which can identify the schema.
     #[doc(hidden)]
     fn to_data_with_headers<'a>(
         &'a self,
         topic: &'a str,
         _: &'a Headers,
         bytes: Option<&'a [u8]>,
-    ) -> Work<'a, Result<Data, ClassifiedError>> {
-        Box::pin(async move { self.to_data(topic, bytes).await.map_err(ClassifiedError::invalid_record) })
+    ) -> Work<'a, Result<Data, DataError>> {
+        self.to_data(topic, bytes)
     }
 }
 
@@ -95,20 +88,14 @@ impl From<DataError> for StoreError {
     }
 }
 
-impl From<StoreError> for DataError {
-    fn from(failure: StoreError) -> Self {
-        failure.error
-    }
-}
-
 /// A failed request is no evidence about a record.
-impl From<StoreError> for ClassifiedError {
+impl From<StoreError> for DataError {
     fn from(failure: StoreError) -> Self {
         let class = match failure.kind {
             StoreErrorKind::Unavailable | StoreErrorKind::Denied => ErrorClass::Retriable,
             StoreErrorKind::Incompatible | StoreErrorKind::Other => ErrorClass::NeedsOperator,
         };
-        Self::new(class, failure.error)
+        Self::with_class(class, failure.error)
     }
 }
 

@@ -33,42 +33,8 @@ pub use converter::{StoreError, StoreErrorKind, Versions};
 pub use health::Health;
 pub use history::{History, HistoryTopic};
 pub use memory::MemorySchemaStore;
-#[doc(hidden)]
-pub use ottla_env::error_class::{ClassifiedError, ErrorClass};
+pub use ottla_env::error_class::{DataError, ErrorClass};
 pub use transformation::{Predicate, Transformation};
 
 /// A future that a trait object returns.
 pub type Work<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// Data that cannot be converted, transformed, read or written. The worker skips the record, reports it, or fails the
-/// task, as `errors.tolerance` says.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct DataError(pub String);
-
-impl DataError {
-    /// An error with its cause in a sentence.
-    #[must_use]
-    pub fn new(cause: impl Into<String>) -> Self {
-        Self(cause.into())
-    }
-}
-
-impl From<ClassifiedError> for DataError {
-    fn from(error: ClassifiedError) -> Self {
-        Self(error.message)
-    }
-}
-
-/// An unclassified error never allows skipping a record.
-impl From<DataError> for ClassifiedError {
-    fn from(error: DataError) -> Self {
-        Self::needs_operator(error)
-    }
-}
-
-impl From<config::InvalidConfig> for ClassifiedError {
-    fn from(error: config::InvalidConfig) -> Self {
-        Self::needs_operator(error)
-    }
-}

@@ -27,17 +27,13 @@
 //! assert!(COUNTER.sink(Default::default()).is_ok());
 //! ```
 
-mod adapter;
-
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use adapter::Adapter;
-
 use crate::config::{Config, ConfigKey};
 use crate::connector::{Direction, Errant, Guard, Offsets, Origin, Plugin, SinkRecord};
-use crate::{ClassifiedError, DataError, Health, Work};
+use crate::{DataError, Health, Work};
 
 /// Writes records to a target system. Only [`Self::put`] and [`Self::flush`] are required.
 ///
@@ -199,13 +195,6 @@ impl SinkError {
 }
 
 /// The error is retriable.
-impl From<DataError> for SinkError {
-    fn from(cause: DataError) -> Self {
-        Self::Retriable(cause)
-    }
-}
-
-/// The error is retriable.
 impl From<std::io::Error> for SinkError {
     fn from(error: std::io::Error) -> Self {
         Self::Retriable(DataError::new(error.to_string()))
@@ -213,9 +202,9 @@ impl From<std::io::Error> for SinkError {
 }
 
 /// An invalid record that the task cannot report in [`Progress::rejected`] is permanent.
-impl From<ClassifiedError> for SinkError {
-    fn from(error: ClassifiedError) -> Self {
-        if error.is_retriable() { Self::Retriable(error.into()) } else { Self::Permanent(error.into()) }
+impl From<DataError> for SinkError {
+    fn from(error: DataError) -> Self {
+        if error.allows_restart() { Self::Retriable(error) } else { Self::Permanent(error) }
     }
 }
 

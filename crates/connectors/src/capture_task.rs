@@ -350,7 +350,7 @@ mod tests {
     fn work_that_panics_fails_the_task() {
         Runtime::new(1).unwrap().block_on(async {
             let mut task = CaptureTask::new(SourceKey::new(), 2, |_| Box::pin(async { panic!("the log is odd") }));
-            assert!(task.poll().await.unwrap_err().0.contains("the log is odd"));
+            assert!(task.poll().await.unwrap_err().message.contains("the log is odd"));
         });
     }
 
@@ -380,7 +380,7 @@ mod tests {
             assert_eq!(offsets, [SourceKey::new(), offset(1), SourceKey::new(), offset(3), offset(4)]);
             // The worker has stored the fourth record, and not the fifth.
             task.stored(&SourceKey::new(), &polled[3].source_offset);
-            assert!(task.poll().await.unwrap_err().0.contains('3'), "the work knows what is stored");
+            assert!(task.poll().await.unwrap_err().message.contains('3'), "the work knows what is stored");
             task.stop().await;
         });
     }

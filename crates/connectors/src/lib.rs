@@ -61,9 +61,9 @@ pub mod redis;
 mod renamed;
 mod retry;
 mod selection;
-mod sink_task;
 #[cfg(test)]
 mod testing;
+mod unavailable;
 mod warnings;
 
 #[doc(hidden)]

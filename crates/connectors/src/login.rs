@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::connector::Guard;
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 /// The longest wait for an answer.
@@ -21,32 +21,32 @@ impl Guard for NamedOnly {
 }
 
 /// Waits for the outcome of a login. A timeout is a retriable error.
-pub(crate) async fn tried<T>(login: impl Future<Output = Result<T, ClassifiedError>>) -> Option<ClassifiedError> {
+pub(crate) async fn tried<T>(login: impl Future<Output = Result<T, DataError>>) -> Option<DataError> {
     let outcome = time::timeout(PATIENCE, login).await;
-    outcome.unwrap_or_else(|_| Err(ClassifiedError::retriable(format!("no response within {PATIENCE:?}")))).err()
+    outcome.unwrap_or_else(|_| Err(DataError::retriable(format!("no response within {PATIENCE:?}")))).err()
 }
 
 /// A failure to connect or to log in.
 #[derive(Debug)]
 pub(crate) struct LoginError {
-    pub(crate) cause: ClassifiedError,
+    pub(crate) cause: DataError,
     /// Whether the server rejected the credentials, or requires some.
     pub(crate) is_authentication: bool,
 }
 
-impl From<ClassifiedError> for LoginError {
-    fn from(cause: ClassifiedError) -> Self {
+impl From<DataError> for LoginError {
+    fn from(cause: DataError) -> Self {
         Self { cause, is_authentication: false }
     }
 }
 
 impl From<std::io::Error> for LoginError {
     fn from(error: std::io::Error) -> Self {
-        ClassifiedError::from(error).into()
+        DataError::from(error).into()
     }
 }
 
-impl From<LoginError> for ClassifiedError {
+impl From<LoginError> for DataError {
     fn from(error: LoginError) -> Self {
         error.cause
     }
@@ -81,7 +81,7 @@ mod tests {
     fn a_system_that_is_silent_refuses_nothing_for_good() {
         Runtime::new(1).unwrap().block_on(async {
             assert_eq!(tried(async { Ok(()) }).await, None);
-            let wrong = ClassifiedError::needs_operator("wrong password");
+            let wrong = DataError::needs_operator("wrong password");
             assert_eq!(tried::<()>(async { Err(wrong.clone()) }).await, Some(wrong.clone()));
             assert!(tried(std::future::pending::<Result<(), _>>()).await.unwrap().is_retriable());
         });

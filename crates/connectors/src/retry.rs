@@ -3,14 +3,14 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use ottla_connect_api::{ClassifiedError, Health};
+use ottla_connect_api::{DataError, Health};
 use ottla_env::time;
 use ottla_http::FullResponse;
 
 use crate::database::server_error;
 
 /// Classifies an error response by its status, which alone is no evidence about a record.
-pub(crate) fn http_error(response: &FullResponse, cause: impl Display) -> ClassifiedError {
+pub(crate) fn http_error(response: &FullResponse, cause: impl Display) -> DataError {
     // RFC 9110 defines status 413 as temporary if the response has Retry-After.
     let is_retriable = matches!((response.status, response.retry_after), (408 | 425 | 429 | 500.., _) | (413, Some(_)));
     server_error(is_retriable, cause).with_retry_after(response.retry_after)
@@ -23,9 +23,9 @@ pub(crate) fn http_error(response: &FullResponse, cause: impl Display) -> Classi
 /// worker restarts a failed task.
 pub(crate) async fn wait(
     health: &Health,
-    error: ClassifiedError,
+    error: DataError,
     backoffs: &mut impl Iterator<Item = Duration>,
-) -> Result<(), ClassifiedError> {
+) -> Result<(), DataError> {
     let Some(backoff) = error.is_retriable().then(|| backoffs.next()).flatten() else {
         return Err(obey_retry_after(health, error).await);
     };
@@ -34,14 +34,14 @@ pub(crate) async fn wait(
 }
 
 /// Waits for as long as the server has requested, and returns the error without that request.
-pub(crate) async fn obey_retry_after(health: &Health, error: ClassifiedError) -> ClassifiedError {
+pub(crate) async fn obey_retry_after(health: &Health, error: DataError) -> DataError {
     if let Some(delay) = error.retry_after.filter(|_| !error.is_invalid_record()) {
         pause(health, &error, delay).await;
     }
     error.with_retry_after(None)
 }
 
-async fn pause(health: &Health, error: &ClassifiedError, delay: Duration) {
+async fn pause(health: &Health, error: &DataError, delay: Duration) {
     health.blocked(error);
     tracing::warn!(%error, delay_ms = delay.as_millis(), "retrying a request after a delay");
     time::sleep(delay).await;

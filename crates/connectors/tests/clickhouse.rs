@@ -1,9 +1,9 @@
 //! Records as rows of ClickHouse, while server and worker are killed.
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::sink::SinkBatch;
+use ottla_connect_worker::runtime::Mode;
 use ottla_connectors::clickhouse::ClickHouseSink;
 use ottla_env::task::Runtime;
 use serde_json::json;
@@ -565,7 +565,7 @@ fn a_failed_view_neither_rejects_nor_repeats_rows() {
         let mut task = start(&ClickHouseSink, &with_access(&DEAD_LETTERS, &clickhouse.access()));
         let records = ["1", "x", "3"].into_iter().zip(0..).map(|(text, id)| row("t", id, "string", json!(text)));
         let error = task.put(batch(records)).await.unwrap_err();
-        assert!(error.cause().0.contains("while pushing to view") && !error.is_retriable(), "{error}");
+        assert!(error.cause().message.contains("while pushing to view") && !error.is_retriable(), "{error}");
         assert_eq!(clickhouse.run("SELECT count() - uniqExact(id) FROM t").await, ["0"]);
     });
 }

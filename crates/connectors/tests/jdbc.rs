@@ -7,8 +7,8 @@ mod rejections;
 pub(crate) mod sink;
 mod source;
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::Mode;
 use serde_json::{Value, json};
 
 use crate::support::{Node, config, eventually, send, with_node};

@@ -20,7 +20,7 @@ mod redis_tasks;
 mod renamed;
 mod stalls;
 #[allow(dead_code, reason = "the tests of the worker use the rest")]
-#[path = "../../connect/tests/support/mod.rs"]
+#[path = "../../connect-worker/tests/support/mod.rs"]
 mod support;
 mod systems;
 mod tasks;

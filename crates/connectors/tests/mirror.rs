@@ -12,10 +12,10 @@ use ottla_client::{
     Admin, Consumer, ConsumerConfig, ConsumerRecord, OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord,
     TopicPartition,
 };
-use ottla_connect::runtime::{Mode, start};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin as _, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Value};
+use ottla_connect_worker::runtime::{Mode, start};
 use ottla_connectors::mirror::Mirror;
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::net::TcpListener;

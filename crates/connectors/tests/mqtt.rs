@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::{Data, Value};
+use ottla_connect_worker::runtime::Mode;
 use ottla_connectors::mqtt::MqttSink;
 use ottla_env::task::Runtime;
 

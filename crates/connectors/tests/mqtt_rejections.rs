@@ -27,7 +27,7 @@ fn a_message_that_the_acl_denies_fails_the_task() {
             let properties = with_access(&[("mqtt.qos", qos)], &access);
             publish(&properties, "allowed", 200).await.unwrap();
             let error = publish(&properties, "denied", 1).await.unwrap_err();
-            assert!(error.cause().0.contains("topic denied: not authorized"), "{error}");
+            assert!(error.cause().message.contains("topic denied: not authorized"), "{error}");
         }
     });
 }

@@ -32,7 +32,7 @@ fn an_unanswered_subscription_fails_the_task() {
                 }
             }
         };
-        assert!(refused.0.contains("did not acknowledge the subscription"), "{refused}");
+        assert!(refused.message.contains("did not acknowledge the subscription"), "{refused}");
     });
 }
 

@@ -157,7 +157,7 @@ fn a_recreated_topic_with_an_equal_first_record_overwrites_nothing() {
         };
         assert_eq!(write("old", 0..4).await, Ok(4));
         assert_eq!(write("old", 0..4).await, Ok(4), "a replay");
-        assert!(write("new", 0..4).await.unwrap_err().cause().0.contains("refusing to overwrite"));
+        assert!(write("new", 0..4).await.unwrap_err().cause().message.contains("refusing to overwrite"));
         assert_eq!(write("copy", 2..6).await, Ok(6), "a failover");
     });
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::Mode;
 use serde_json::{Value, json};
 
 use crate::support::{Node, config, eventually, get, with_node};

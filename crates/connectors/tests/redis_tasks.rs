@@ -69,7 +69,7 @@ fn the_scan_ends_while_keys_keep_changing() {
 
         redis.run(&["CONFIG", "SET", "notify-keyspace-events", "AE"]);
         let refused = poll(&mut *source(&RedisKeysSource, &with_access(&[], &redis.access()), None)).await.unwrap_err();
-        assert!(refused.0.contains("notify-keyspace-events"), "{refused}");
+        assert!(refused.message.contains("notify-keyspace-events"), "{refused}");
     });
 }
 
@@ -84,7 +84,7 @@ fn binary_data_fails_the_task_or_is_skipped() {
         let stream = ("redis.stream.name", "s");
         let mut strict = task(&RedisStreamSource, &[stream]);
         let refused = poll(&mut *strict).await.unwrap_err();
-        assert!(refused.0.contains("not valid UTF-8") && strict.needs_user(), "{refused}");
+        assert!(refused.message.contains("not valid UTF-8") && strict.needs_user(), "{refused}");
         let entries = poll(&mut *task(&RedisStreamSource, &[stream, ("errors.tolerance", "all")])).await.unwrap();
         let offset = ["offset", "stream", "database"].map(|name| entries[0].source_offset[name].as_str());
         assert_eq!(offset, ["2-0", "s", "1"].map(Some));

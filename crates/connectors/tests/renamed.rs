@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use ottla_connect::runtime::{Mode, Worker};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Direction, Plugin};
+use ottla_connect_worker::runtime::{Mode, Worker};
 use ottla_connectors::ALL;
 use ottla_env::fs;
 use serde_json::json;
@@ -71,7 +71,7 @@ fn every_source_with_a_position_detects_a_new_name() {
         assert_eq!(plugin.check_offsets(&task(starts), &stored), Ok(()), "{class} {starts}");
         assert_eq!(plugin.check_offsets(&task(fails), &[]), Ok(()), "{class} {fails}");
         let refused = plugin.check_offsets(&task(fails), &stored);
-        assert!(refused.is_err_and(|error| error.0.contains("has a stored offset for")), "{class} {fails}");
+        assert!(refused.is_err_and(|error| error.message.contains("has a stored offset for")), "{class} {fails}");
     }
     let sources = ALL.iter().filter(|plugin| plugin.direction() == Direction::Source).map(|plugin| short_name(*plugin));
     let covered: BTreeSet<&str> = CASES.iter().map(|case| case[0]).chain(WITHOUT_POSITION).collect();

@@ -16,39 +16,53 @@ pub enum ErrorClass {
     Retriable,
     /// An operator must act, for example to correct a property or a table.
     NeedsOperator,
+    /// The cause is not known. The attempt is not repeated in place, but a task that has failed with it restarts.
+    Unclassified,
 }
 
 /// An error with its [`ErrorClass`]. No conversion from another type results in [`ErrorClass::InvalidRecord`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct ClassifiedError {
+pub struct DataError {
     pub class: ErrorClass,
     pub message: String,
     /// The minimum time until the next attempt, if the server has specified one.
     pub retry_after: Option<Duration>,
 }
 
-impl ClassifiedError {
-    pub fn new(class: ErrorClass, cause: impl Display) -> Self {
+impl DataError {
+    /// An [unclassified](ErrorClass::Unclassified) error, with its cause in a sentence.
+    #[must_use]
+    pub fn new(cause: impl Into<String>) -> Self {
+        Self { class: ErrorClass::Unclassified, message: cause.into(), retry_after: None }
+    }
+
+    pub fn with_class(class: ErrorClass, cause: impl Display) -> Self {
         Self { class, message: cause.to_string(), retry_after: None }
     }
 
     /// An error that is evidence about one record.
     pub fn invalid_record(cause: impl Display) -> Self {
-        Self::new(ErrorClass::InvalidRecord, cause)
+        Self::with_class(ErrorClass::InvalidRecord, cause)
     }
 
     pub fn retriable(cause: impl Display) -> Self {
-        Self::new(ErrorClass::Retriable, cause)
+        Self::with_class(ErrorClass::Retriable, cause)
     }
 
     pub fn needs_operator(cause: impl Display) -> Self {
-        Self::new(ErrorClass::NeedsOperator, cause)
+        Self::with_class(ErrorClass::NeedsOperator, cause)
     }
 
     #[must_use]
     pub fn with_retry_after(self, retry_after: Option<Duration>) -> Self {
         Self { retry_after, ..self }
+    }
+
+    /// Gives an [unclassified](ErrorClass::Unclassified) error the class that the caller knows from its context.
+    #[must_use]
+    pub fn or_class(self, class: ErrorClass) -> Self {
+        if self.class == ErrorClass::Unclassified { Self { class, ..self } } else { self }
     }
 
     /// Prefixes the message with `context` and a colon.
@@ -67,6 +81,12 @@ impl ClassifiedError {
         self.class == ErrorClass::Retriable
     }
 
+    /// Whether a task that has failed with this error can succeed after a restart.
+    #[must_use]
+    pub fn allows_restart(&self) -> bool {
+        matches!(self.class, ErrorClass::Retriable | ErrorClass::Unclassified)
+    }
+
     /// The time until the next attempt: the caller's backoff, or longer if the server has requested that.
     #[must_use]
     pub fn delay(&self, backoff: Duration) -> Duration {
@@ -75,7 +95,7 @@ impl ClassifiedError {
 }
 
 /// Invalid arguments and failed TLS verification need an operator. Other I/O errors are retriable.
-impl From<io::Error> for ClassifiedError {
+impl From<io::Error> for DataError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::InvalidInput | io::ErrorKind::InvalidData => Self::needs_operator(error),

@@ -79,7 +79,7 @@ impl Records {
                 plan => Ok(plan),
             }
         };
-        let mut plan = schemas.in_time(resolve).await?.map_err(|error| error.0)?;
+        let mut plan = schemas.in_time(resolve).await?.map_err(|error| error.message)?;
         plan.add_other_subjects(schemas.registry(), topic, sample.as_ref()).await;
         for versions in plan.all_types() {
             for (key, forms) in keys.iter().zip(&mut *forms) {

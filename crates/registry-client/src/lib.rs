@@ -416,7 +416,7 @@ impl SchemaStore for Registry {
     }
 
     fn check_rules(&self, key: SchemaKey) -> Work<'_, Result<(), StoreError>> {
-        Box::pin(async move { self.refusal(&key).await?.map_or(Ok(()), |cause| Err(DataError(cause).into())) })
+        Box::pin(async move { self.refusal(&key).await?.map_or(Ok(()), |cause| Err(DataError::new(cause).into())) })
     }
 
     fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, StoreError>> {
@@ -424,7 +424,7 @@ impl SchemaStore for Registry {
             match self.load_versions(subject).await {
                 // A reader may be authorized to fetch schemas only by ID.
                 Err(StoreError { kind: StoreErrorKind::Denied, error }) => {
-                    Ok(Versions { schemas: Vec::new(), omission: Some(error.0) })
+                    Ok(Versions { schemas: Vec::new(), omission: Some(error.message) })
                 }
                 loaded => loaded,
             }

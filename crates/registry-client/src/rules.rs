@@ -40,7 +40,7 @@ impl Registry {
         match latest
             .and_then(|latest| self.remember_rules(&SchemaKey::in_subject(latest.id?, subject), &latest.rule_set))
         {
-            Some(cause) => Err(DataError(cause).into()),
+            Some(cause) => Err(DataError::new(cause).into()),
             None => Ok(()),
         }
     }

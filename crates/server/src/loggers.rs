@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 pub(crate) use ottla_broker::security::decision::LOGGER as AUTHORIZER;
 #[cfg(feature = "connect")]
-use ottla_connect::connectors::LOGGERS as OF_CONNECTORS;
+use ottla_connect_worker::connectors::LOGGERS as OF_CONNECTORS;
 
 #[cfg(not(feature = "connect"))]
 const OF_CONNECTORS: &[&str] = &[];

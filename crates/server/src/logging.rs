@@ -88,7 +88,7 @@ struct Redacting(LogFormat);
 #[cfg(feature = "connect")]
 impl io::Write for Redacting {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        use ottla_connect::runtime::redact;
+        use ottla_connect_worker::runtime::redact;
         use serde_json::{Map, Value};
         let redacted = match self.0 {
             LogFormat::Text => redact(String::from_utf8_lossy(line).trim_end()),

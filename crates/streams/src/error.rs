@@ -1,6 +1,6 @@
 //! What can go wrong while a topology is built or runs.
 
-use ottla_env::error_class::{ClassifiedError, ErrorClass};
+use ottla_env::error_class::{DataError, ErrorClass};
 
 use crate::TaskId;
 use crate::serde::SerdeFailure;
@@ -11,7 +11,7 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The class of an error, if the code that raised it has classified it.
 pub(crate) fn class_of(cause: &BoxError) -> Option<ErrorClass> {
-    cause.downcast_ref::<ClassifiedError>().map(|error| error.class)
+    cause.downcast_ref::<DataError>().map(|error| error.class)
 }
 
 /// Whether the record may be valid, so that no exception handler may skip it.

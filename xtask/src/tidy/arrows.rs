@@ -44,7 +44,6 @@ const ARROWS: &[(&str, &str)] = &[
     ("rest-proxy", "admin audit client connect-api http registry-client schemas"),
     ("connectors", "client connect-api http object-store schemas security"),
     ("connect-worker", "audit client connect-api connectors http registry-client schemas"),
-    ("connect", "client connect-api connect-worker schemas"),
     ("streams", "client"),
     ("serde", "client connect-api registry-client schemas streams"),
     ("sql", "audit client connect-api http journal registry-client schemas streams"),
@@ -61,13 +60,13 @@ const ARROWS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "actions admin audit backup balance broker client connect connect-api connect-worker console \
+        "actions admin audit backup balance broker client connect-api connect-worker console \
          controller coordinator delay http link metadata node records registry-client remote-log rest-proxy \
          schema-registry security serde sql storage streams tools",
     ),
     (
         "simulator",
-        "admin client connect connect-api controller delay http metadata node remote-log sql storage streams \
+        "admin client connect-api connect-worker controller delay http metadata node remote-log sql storage streams \
          testkit",
     ),
     ("testkit", "client"),
@@ -154,7 +153,7 @@ fn may(name: &str, allowed: &[&str], section: &str, dependency: &str) -> bool {
         // Its tests enable its own optional features.
         ("dev-dependencies", "serde") if name == "serde" => true,
         // A worker runs the connectors that are tested.
-        ("dev-dependencies", "connect") if name == "connectors" => true,
+        ("dev-dependencies", "connect-worker") if name == "connectors" => true,
         // The test cases are read into its JSON type.
         ("dev-dependencies", "records") if name == "sql" => true,
         // Fixed plans back up and restore whole nodes, and link clusters.

@@ -1,7 +1,7 @@
 //! [`Patterns`]: regular expressions between commas, for the names that a property includes or excludes.
 
 use ottla_pattern::Budget;
-use ottla_pattern::java::{Options, Pattern, PatternError};
+use ottla_pattern::java::{Options, Pattern};
 
 use crate::DataError;
 
@@ -95,17 +95,11 @@ impl JavaPatterns {
     /// The index of the first expression that matches a name.
     pub fn position(&self, name: &str) -> Result<Option<usize>, DataError> {
         for (index, pattern) in self.0.iter().enumerate() {
-            if pattern.is_match(name)? {
+            if pattern.is_match(name).map_err(DataError::new)? {
                 return Ok(Some(index));
             }
         }
         Ok(None)
-    }
-}
-
-impl From<PatternError> for DataError {
-    fn from(error: PatternError) -> Self {
-        Self(error.into())
     }
 }
 

@@ -35,7 +35,7 @@ impl Filling {
     /// The error for data that a reader has refused.
     pub(super) fn refusal(&self) -> DataError {
         if self.is_exceeded() {
-            return DataError(format!("filling in the missing fields would take more than {MAX_BYTES} bytes"));
+            return DataError::new(format!("filling in the missing fields would take more than {MAX_BYTES} bytes"));
         }
         DataError::new("the data does not match its schema")
     }

@@ -74,10 +74,10 @@ fn literal(config: &Config) -> Result<Data, InvalidConfig> {
     let invalid = |cause: &str| config.invalid(&LITERAL, cause);
     let class =
         converters::find("SimpleHeaderConverter").ok_or_else(|| invalid("no converter is available for the value"))?;
-    let converter = class.make(&Config::default(), Role::Header, None).map_err(|error| invalid(&error.0))?;
+    let converter = class.make(&Config::default(), Role::Header, None).map_err(|error| invalid(&error.message))?;
     let mut conversion = converter.to_data("", Some(text.as_bytes()));
     match conversion.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(data) => data.map_err(|error| invalid(&error.0)),
+        Poll::Ready(data) => data.map_err(|error| invalid(&error.message)),
         Poll::Pending => Err(invalid("the header converter did not complete synchronously")),
     }
 }

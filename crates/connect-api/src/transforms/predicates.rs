@@ -79,6 +79,6 @@ impl Predicate for TopicNameMatches {
     }
 
     fn try_test(&self, record: &Record) -> Result<bool, DataError> {
-        Ok(self.pattern.is_match(&record.topic)?)
+        self.pattern.is_match(&record.topic).map_err(DataError::new)
     }
 }

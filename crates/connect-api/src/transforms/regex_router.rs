@@ -103,8 +103,8 @@ fn pieces(text: &str, regex: &Pattern) -> Option<Vec<Piece>> {
 
 impl Transformation for RegexRouter {
     fn apply(&mut self, mut record: Record, _: Option<i64>) -> Result<Option<Record>, DataError> {
-        if self.whole.is_match(&record.topic)?
-            && let Some(groups) = self.part.search(&record.topic, Regex::captures)?
+        if self.whole.is_match(&record.topic).map_err(DataError::new)?
+            && let Some(groups) = self.part.search(&record.topic, Regex::captures).map_err(DataError::new)?
             && let Some(found) = groups.get(0)
         {
             let mut topic = record.topic.clone();

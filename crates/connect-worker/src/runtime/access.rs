@@ -89,19 +89,20 @@ pub(crate) async fn check_references(
     if context.own_connectors.contains(connector) {
         return Ok(());
     }
-    check_cloud_identity(&context.config, resolved).map_err(DataError)?;
+    check_cloud_identity(&context.config, resolved).map_err(DataError::new)?;
     let plugin = context.plugins.of(connector).map_err(|fault| DataError::new(fault.message))?;
     if context.config.is_embedded {
         return check_resolved(&context.config, plugin, (config, resolved), &Config::default())
             .await
-            .map_err(DataError);
+            .map_err(DataError::new);
     }
     let literal = files::named(plugin, config);
-    files::check(&context.config, plugin, (config, resolved), literal).map_err(|refusal| DataError(refusal.message))?;
+    files::check(&context.config, plugin, (config, resolved), literal)
+        .map_err(|refusal| DataError::new(refusal.message))?;
     match context.config.allowed_urls {
         // Connectors of earlier releases go on.
         None => Ok(()),
-        Some(_) => urls::check_connector(&context.config, plugin, resolved, config).await.map_err(DataError),
+        Some(_) => urls::check_connector(&context.config, plugin, resolved, config).await.map_err(DataError::new),
     }
 }
 
@@ -180,7 +181,7 @@ impl Guard for TaskGuard {
             Some(worker)
                 if !files::is_below(path, &worker.allowed_paths) && !files::is_below(path, &self.own_files) =>
             {
-                Err(DataError(files::not_allowed(worker, path)))
+                Err(DataError::new(files::not_allowed(worker, path)))
             }
             _ => Ok(()),
         }
@@ -189,7 +190,7 @@ impl Guard for TaskGuard {
     fn check<'a>(&'a self, host: &'a str, port: u16) -> Work<'a, Result<(), DataError>> {
         Box::pin(async move {
             match &self.limits {
-                Some(worker) => urls::check_server(worker, host, port).await.map_err(DataError),
+                Some(worker) => urls::check_server(worker, host, port).await.map_err(DataError::new),
                 None => Ok(()),
             }
         })

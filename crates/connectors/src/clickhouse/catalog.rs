@@ -1,6 +1,6 @@
 //! Reads the columns of a table, and finds those by which its engine merges rows.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use serde_json::Value as Json;
 
 use super::client::{Client, literal};
@@ -58,7 +58,7 @@ pub(super) fn underlying(table: &TableName, engine: &str, full: &str) -> Option<
 }
 
 /// The name, type, default kind and default expression of each column, and the server's time zone.
-pub(super) async fn describe(client: &Client, table: &TableName) -> Result<Vec<Vec<Json>>, ClassifiedError> {
+pub(super) async fn describe(client: &Client, table: &TableName) -> Result<Vec<Vec<Json>>, DataError> {
     let (database, name) = (literal(&table.database), literal(&table.table));
     let query = format!(
         "SELECT name, type, default_kind, default_expression, timezone() FROM system.columns \
@@ -68,7 +68,7 @@ pub(super) async fn describe(client: &Client, table: &TableName) -> Result<Vec<V
 }
 
 /// The columns that an insert can set. A table that is missing, or not visible to the user, has none.
-pub(super) async fn columns(client: &Client, table: &TableName) -> Result<Columns, ClassifiedError> {
+pub(super) async fn columns(client: &Client, table: &TableName) -> Result<Columns, DataError> {
     let rows = describe(client, table).await?;
     let (key, identity) = merging_key(client, table.clone()).await?;
     let zone = rows.first().and_then(|row| row.get(4)?.as_str()).unwrap_or_default();
@@ -94,7 +94,7 @@ pub(super) async fn columns(client: &Client, table: &TableName) -> Result<Column
 }
 
 /// The key by which rows are merged, and the expressions that are equal if one row replaces another. Both may be empty.
-pub(super) async fn merging_key(client: &Client, mut table: TableName) -> Result<(String, String), ClassifiedError> {
+pub(super) async fn merging_key(client: &Client, mut table: TableName) -> Result<(String, String), DataError> {
     for _ in 0..MAX_TABLES {
         let (database, name) = (literal(&table.database), literal(&table.table));
         // The server grants access to system.tables together with system.columns.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_connect_api::{ClassifiedError, Health};
+use ottla_connect_api::{DataError, Health};
 use ottla_env::backoff::Backoff;
 
 use ottla_http::{FullResponse, Method, Request, path_segment};
@@ -55,7 +55,7 @@ fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
     let code = text.strip_prefix("Code: ").and_then(|rest| rest.split(['.', ',']).next()?.parse().ok());
     let cause = match code {
         // The text is not shortened, because the number of the row or the name of the view can be at its end.
-        Some(code) if has_rows && is_of_row(code, text) => ClassifiedError::invalid_record(text),
+        Some(code) if has_rows && is_of_row(code, text) => DataError::invalid_record(text),
         Some(code) if is_of_view(text) => server_error(RETRIABLE.contains(&code), text),
         Some(code) => server_error(RETRIABLE.contains(&code), shortened(text)).with_retry_after(response.retry_after),
         // Something between the connector and the server has answered.
@@ -125,10 +125,9 @@ impl Client {
             target.extend(["&", &path_segment(name), "=", &path_segment(value)]);
         }
         let request = Request::builder().method(Method::POST).uri(target).body(body);
-        let request = request.map_err(ClassifiedError::needs_operator)?;
+        let request = request.map_err(DataError::needs_operator)?;
         let response = self.settings.http.request_full(request, timeout).await;
-        let response =
-            response.map_err(|error| ClassifiedError::from(error).context("ClickHouse cannot be reached"))?;
+        let response = response.map_err(|error| DataError::from(error).context("ClickHouse cannot be reached"))?;
         // An insert has no result. A body is an error that followed the status, or the page of a proxy.
         if response.status != 200 || has_rows && !response.body.trim_ascii().is_empty() {
             return Err(classify(&response, has_rows));
@@ -143,7 +142,7 @@ impl Client {
         settings: &BTreeMap<String, String>,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<FullResponse, ClassifiedError> {
+    ) -> Result<FullResponse, DataError> {
         let mut backoff = BACKOFF;
         let mut backoffs = (0..self.settings.retries).map(|_| backoff.advance());
         let outcome = loop {
@@ -161,7 +160,7 @@ impl Client {
     }
 
     /// Runs a query whose rows are lists in JSON.
-    pub(super) async fn rows(&self, query: &str) -> Result<Vec<Vec<Json>>, ClassifiedError> {
+    pub(super) async fn rows(&self, query: &str) -> Result<Vec<Vec<Json>>, DataError> {
         let query = format!("{query} FORMAT JSONCompact");
         let answer = self.ask(&query, &BTreeMap::new(), Bytes::new(), self.settings.timeout).await?;
         let mut result: Json = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -172,7 +171,7 @@ impl Client {
     }
 
     /// The settings for inserts that this server supports. Fails if `exactlyOnce` needs one that it lacks.
-    pub(super) async fn insert_settings(&mut self) -> Result<BTreeMap<String, String>, ClassifiedError> {
+    pub(super) async fn insert_settings(&mut self) -> Result<BTreeMap<String, String>, DataError> {
         if let Some(settings) = &self.of_inserts {
             return Ok(settings.clone());
         }
@@ -190,7 +189,7 @@ impl Client {
         if !wanted.contains_key(TOKEN) {
             if self.settings.state.is_some() {
                 let cause = format!("exactlyOnce is not supported with this ClickHouse version, which lacks {TOKEN}");
-                return Err(ClassifiedError::needs_operator(cause));
+                return Err(DataError::needs_operator(cause));
             }
             // Without a token, a replicated table would discard different records that have the same content.
             wanted.insert("insert_deduplicate", "0");
@@ -214,18 +213,18 @@ impl Client {
     }
 
     /// Runs a statement without a result.
-    pub(super) async fn run(&self, statement: &str) -> Result<(), ClassifiedError> {
+    pub(super) async fn run(&self, statement: &str) -> Result<(), DataError> {
         self.ask(statement, &BTreeMap::new(), Bytes::new(), self.settings.timeout).await.map(drop)
     }
 
     /// Inserts a row that may be too long for a URL.
-    pub(super) async fn insert_values(&self, table: &TableName, row: String) -> Result<(), ClassifiedError> {
+    pub(super) async fn insert_values(&self, table: &TableName, row: String) -> Result<(), DataError> {
         let query = format!("INSERT INTO {} VALUES", table.quoted());
         self.ask(&query, &BTreeMap::new(), row.into(), self.settings.timeout).await.map(drop)
     }
 
     /// Inserts rows of JSON. The server drops them if it has had an insert with this token already.
-    pub(super) async fn insert(&mut self, table: &TableName, token: &str, rows: Bytes) -> Result<(), ClassifiedError> {
+    pub(super) async fn insert(&mut self, table: &TableName, token: &str, rows: Bytes) -> Result<(), DataError> {
         let mut settings = self.insert_settings().await?;
         settings.entry(TOKEN.to_owned()).and_modify(|value| token.clone_into(value));
         let query = format!("INSERT INTO {} FORMAT JSONEachRow", table.quoted());

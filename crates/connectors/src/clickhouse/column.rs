@@ -228,7 +228,7 @@ impl Form {
         let nanos = i128::from(number) * unit;
         let ms = i64::try_from(nanos.div_euclid(1_000_000)).ok().filter(|_| self.time_range().contains(&nanos));
         let ms = ms.ok_or_else(|| {
-            DataError(format!(
+            DataError::new(format!(
                 "{number} is out of range for a column of type {self:?}: change its type with ALTER TABLE"
             ))
         })?;
@@ -277,7 +277,7 @@ mod tests {
             assert_eq!(text(kind, schema, number).unwrap(), expected, "{kind}");
         }
         for (kind, number) in [("DateTime", 1_766_448_000_000), ("Date", -1), ("DateTime64(0)", i64::MAX)] {
-            assert!(text(kind, None, number).unwrap_err().0.contains("out of range"), "{kind}");
+            assert!(text(kind, None, number).unwrap_err().message.contains("out of range"), "{kind}");
         }
         assert!(text("DateTime64(9)", Some(&micros), i64::MAX / 1000).unwrap().starts_with("2262-04-11"));
         assert!(text("DateTime64(9)", Some(&micros), i64::MAX / 1000 + 1).is_err());

@@ -19,7 +19,7 @@ mod state;
 mod views;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Direction, Plugin, SinkTask};
+use ottla_connect_api::connector::{Direction, Plugin};
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
@@ -75,9 +75,5 @@ impl Plugin for ClickHouseSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(ClickHouseTask::new(Settings::new(&config)?)))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 }

@@ -49,7 +49,7 @@ impl Table<'_> {
         };
         value(out, schema, member, column.map_or(&Form::Text, |column| &column.form), to, 1).map_err(|cause| {
             let kind = column.map_or("missing", |column| &column.declared);
-            DataError(format!("table {}, column {name} ({kind}): {cause}", self.name))
+            DataError::new(format!("table {}, column {name} ({kind}): {cause}", self.name))
         })
     }
 }
@@ -98,7 +98,7 @@ pub(super) fn write(out: &mut Vec<u8>, table: &Table<'_>, data: &Data) -> Result
         }
         (value, _) => {
             let kind = value.type_name();
-            return Err(DataError(format!(
+            return Err(DataError::new(format!(
                 "a row requires fields, but the record value is of type {kind}: use JsonConverter to read objects"
             )));
         }
@@ -238,7 +238,7 @@ mod tests {
                 .map(|_| String::from_utf8(out).unwrap())
         };
         assert!(nested(MAX_DEPTH - 1).unwrap().contains("1970-01-02"));
-        assert!(nested(3 * MAX_DEPTH).unwrap_err().0.contains("nested too deeply"));
+        assert!(nested(3 * MAX_DEPTH).unwrap_err().message.contains("nested too deeply"));
     }
 
     #[test]
@@ -278,6 +278,6 @@ mod tests {
         let columns = Columns::new();
         assert_eq!(write(&mut Vec::new(), &columns, &Data::NULL), Ok(false));
         let text = Data { schema: None, value: Value::String("x".to_owned()) };
-        assert!(write(&mut Vec::new(), &columns, &text).unwrap_err().0.contains("JsonConverter"));
+        assert!(write(&mut Vec::new(), &columns, &text).unwrap_err().message.contains("JsonConverter"));
     }
 }

@@ -148,7 +148,7 @@ impl ClickHouseTask {
         if columns.is_empty() {
             let cause = format!("ClickHouse has no table {}.{} that the user can access", table.database, table.table);
             if !self.settings.drops_without_table {
-                return Err(DataError(cause));
+                return Err(DataError::new(cause));
             }
             return Ok(None);
         }
@@ -181,7 +181,7 @@ impl ClickHouseTask {
             let mut line = Vec::new();
             let written = match self.partitions.get(place) {
                 Some(partition) if offset <= partition.state.range.last && partition.rejections.contains(offset) => {
-                    Err(DataError(format!("table {name}: the record was rejected before the task restarted")))
+                    Err(DataError::new(format!("table {name}: the record was rejected before the task restarted")))
                 }
                 _ => write(&mut line, &table, &record.value),
             };
@@ -317,11 +317,11 @@ impl ClickHouseTask {
                 Err(error) if error.is_invalid_record() => error.message,
                 // Each automatic restart would insert the rows into the table again.
                 Err(error) if !error.is_retriable() && is_of_view(&error.message) => {
-                    return Err(SinkError::Permanent(error.into()));
+                    return Err(SinkError::Permanent(error));
                 }
                 Err(error) => {
                     self.columns.remove(table);
-                    return Err(SinkError::Retriable(error.into()));
+                    return Err(SinkError::Retriable(error));
                 }
             };
             // Others may have changed the table.
@@ -332,7 +332,7 @@ impl ClickHouseTask {
                     let remedy = "change the column with ALTER TABLE, or the field with a transformation";
                     let cause = format!("table {}.{}: {}: {remedy}", table.database, table.table, shortened(&cause));
                     let Row { number, offset, .. } = batch.rows.remove(bad);
-                    self.errant.push((number, DataError(cause)));
+                    self.errant.push((number, DataError::new(cause)));
                     if let Some(partition) = self.partitions.get_mut(place) {
                         partition.reject(offset, &self.settings);
                     }

@@ -8,7 +8,7 @@
 //! | rejections | `rejected/` and the key of the own row | token prefix and ranges of offsets |
 //! | legacy: from the Java connector or an earlier release; only read | `TOPIC-PARTITION` | phase |
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 use ottla_env::random;
 use serde_json::Value as Json;
 use uuid::Uuid;
@@ -92,7 +92,7 @@ impl States {
     }
 
     /// Creates the table if it is missing.
-    pub(super) async fn prepare(&mut self, client: &mut Client) -> Result<(), ClassifiedError> {
+    pub(super) async fn prepare(&mut self, client: &mut Client) -> Result<(), DataError> {
         if self.exists {
             return Ok(());
         }
@@ -118,7 +118,7 @@ impl States {
         // Numbers are texts, as some servers write them.
         let columns = "toString(minOffset), toString(maxOffset), state";
         let rows = client.rows(&format!("SELECT {columns} FROM {name} WHERE `key` = {}", literal(key))).await?;
-        let invalid = || DataError(format!("the row {key} of {name} is not a valid state"));
+        let invalid = || DataError::new(format!("the row {key} of {name} is not a valid state"));
         rows.first().map(|row| State::parse(key, row).ok_or_else(invalid)).transpose()
     }
 
@@ -140,7 +140,7 @@ impl States {
         };
         let last = legacy.range.last;
         if !has_committed && !self.table.tolerates_mismatch {
-            return Err(DataError(format!(
+            return Err(DataError::new(format!(
                 "{} has a state for {key} up to offset {last} that may belong to another connector. To insert all \
                  records, give this connector its own zkDatabase and zkPath. {}",
                 self.table.name.quoted(),
@@ -162,7 +162,7 @@ impl States {
             return Ok(());
         }
         let legacy = legacy_key(place);
-        Err(DataError(format!(
+        Err(DataError::new(format!(
             "{legacy} is read from offset {offset} although offset {} was committed: the offsets were reset or the \
              topic was recreated. To insert these records, even if that duplicates rows, run \"DELETE FROM {} WHERE \
              `key` IN ({}, {})\" and restart the task. {}",
@@ -185,7 +185,7 @@ impl States {
         let row = client.rows(&format!("SELECT state FROM {name} WHERE `key` = {key}")).await?.concat();
         let text = row.first().and_then(|text| text.as_str()?.strip_prefix(state.token_prefix.as_str()));
         Rejections::parse(text.unwrap_or_default())
-            .ok_or_else(|| DataError(format!("the row {key} of {name} is not valid")))
+            .ok_or_else(|| DataError::new(format!("the row {key} of {name} is not valid")))
     }
 
     /// Rejections have their own row, because earlier releases cannot parse a state with more fields.
@@ -195,7 +195,7 @@ impl States {
         (place, target): (&Place, &TableName),
         state: &State,
         rejections: &Rejections,
-    ) -> Result<(), ClassifiedError> {
+    ) -> Result<(), DataError> {
         let key = self.rejections_key(place, target);
         let text = literal(&format!("{}{}", state.token_prefix, rejections.text()));
         client.insert_values(&self.table.name, format!("({key}, -1, -1, {text})")).await
@@ -211,7 +211,7 @@ impl States {
         client: &Client,
         (place, target): (&Place, &TableName),
         state: &State,
-    ) -> Result<(), ClassifiedError> {
+    ) -> Result<(), DataError> {
         let State { range: Range { first, last }, is_done, committed, token_prefix } = state;
         let phase = if *is_done { AFTER } else { BEFORE };
         let statement = format!(

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use ottla_connect_api::data::Data;
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use serde_json::Value as Json;
 
 use super::catalog::{self, texts};
@@ -49,7 +49,7 @@ impl ViewKey {
             None => table.conversions.column(table.name, &self.column).warn(UNKNOWN_VIEW),
             Some(target) if table.conversions.allows(Loss::KeyDetail) => KEY_CHANGED.report(target),
             Some(target) => {
-                return Err(DataError(format!(
+                return Err(DataError::new(format!(
                     "table {}, column {}: a materialized view writes the rounded value to the key {target}: change \
                      the types of the columns, or set allow.lossy.keys=true to accept the loss",
                     table.name, self.column
@@ -78,8 +78,8 @@ struct Search<'c> {
 }
 
 impl Search<'_> {
-    fn observe<T>(&mut self, result: Result<T, ClassifiedError>) -> Option<T> {
-        self.is_retriable |= result.as_ref().is_err_and(ClassifiedError::is_retriable);
+    fn observe<T>(&mut self, result: Result<T, DataError>) -> Option<T> {
+        self.is_retriable |= result.as_ref().is_err_and(DataError::is_retriable);
         result.ok()
     }
 

@@ -39,7 +39,7 @@ impl StoredKey {
         if KEYS.lock().admit(self) {
             return Ok(());
         }
-        Err(DataError(format!(
+        Err(DataError::new(format!(
             "table {table}, column {}: the key differs from an earlier key only in digits or a UTC offset that the \
              column drops, so their rows would merge: change the column's type, or set allow.lossy.keys=true to \
              accept the loss",

@@ -215,7 +215,7 @@ impl Destination<'_> {
         let (loss, property) =
             if self.is_key { (Loss::Key, ALLOW_KEY_LOSS.name) } else { (Loss::Value, ALLOW_LOSS.name) };
         if !self.conversions.allows(loss) {
-            return Err(DataError(format!("{cause_and_remedy}, or set {property}=true to accept the loss")));
+            return Err(DataError::new(format!("{cause_and_remedy}, or set {property}=true to accept the loss")));
         }
         self.accept(warnings::VALUE_CHANGED);
         Ok(())

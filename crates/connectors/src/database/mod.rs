@@ -8,9 +8,9 @@ pub(crate) mod precision;
 pub(crate) mod socket;
 pub(crate) mod wire;
 
-use ottla_connect_api::{ClassifiedError, ErrorClass};
+use ottla_connect_api::{DataError, ErrorClass};
 
 /// An error that is not about one record.
-pub(crate) fn server_error(is_retriable: bool, cause: impl std::fmt::Display) -> ClassifiedError {
-    ClassifiedError::new(if is_retriable { ErrorClass::Retriable } else { ErrorClass::NeedsOperator }, cause)
+pub(crate) fn server_error(is_retriable: bool, cause: impl std::fmt::Display) -> DataError {
+    DataError::with_class(if is_retriable { ErrorClass::Retriable } else { ErrorClass::NeedsOperator }, cause)
 }

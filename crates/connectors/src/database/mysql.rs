@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder, SslOpts};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::diagnostic::Severity;
 use ottla_env::{fs, time};
 use ottla_security::ssl::SslConfig;
@@ -208,7 +208,7 @@ pub(crate) fn is_retriable(error: &Error) -> bool {
 }
 
 /// Classifies an error that is not about one record.
-pub(crate) fn classify(error: Error) -> ClassifiedError {
+pub(crate) fn classify(error: Error) -> DataError {
     super::server_error(is_retriable(&error), cause(&error))
 }
 

@@ -2,7 +2,7 @@
 
 use std::error::Error as _;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use tokio_postgres::Error;
 
 /// Classes of errors after which the same request may succeed: connection, rollback by the server, resources,
@@ -17,10 +17,10 @@ pub(crate) fn is_retriable(code: &str) -> bool {
 }
 
 /// Classifies an error that is not about one record.
-pub(crate) fn classify(error: Error) -> ClassifiedError {
+pub(crate) fn classify(error: Error) -> DataError {
     let Some(cause) = error.as_db_error() else {
         let cause = error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
-        return ClassifiedError::retriable(cause);
+        return DataError::retriable(cause);
     };
     let code = cause.code().code();
     let detail = cause.detail().map(|detail| format!(" {detail}")).unwrap_or_default();

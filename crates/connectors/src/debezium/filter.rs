@@ -150,7 +150,7 @@ mod tests {
         let columns =
             ColumnFilter::new(&config(&[("column.exclude.list", r"s\.t\.(?!id$).*,s\.u\.(a|aa)+\1(?<!a)")])).unwrap();
         assert_eq!(["id", "secret"].map(|name| columns.has(&table("s", "t"), name)), [Ok(true), Ok(false)]);
-        assert!(columns.has(&table("s", "u"), &"a".repeat(60)).unwrap_err().0.contains("backtracking"));
+        assert!(columns.has(&table("s", "u"), &"a".repeat(60)).unwrap_err().message.contains("backtracking"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! [`Retries`]: when the capture of changes begins again after a failure.
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 use ottla_env::time;
 
 use super::settings::Common;
@@ -17,14 +17,14 @@ impl Retries {
     /// If the error is not retriable, or if too many attempts have failed since one got on.
     pub(crate) async fn wait(
         &mut self,
-        error: ClassifiedError,
+        error: DataError,
         got_on: bool,
         common: &Common,
         output: &Output,
     ) -> Result<bool, DataError> {
         self.0 = if got_on { 1 } else { self.0 + 1 };
         if !error.is_retriable() || common.max_retries.is_some_and(|most| self.0 > most) {
-            return Err(error.into());
+            return Err(error);
         }
         output.health.blocked(&error);
         tracing::warn!(%error, retries = self.0, "change capture will restart after a delay");
@@ -57,16 +57,13 @@ mod tests {
                 Box::pin(async move {
                     let mut retries = Retries::default();
                     for got_on in [false, false, true, false] {
-                        let cause = ClassifiedError::retriable("too early");
+                        let cause = DataError::retriable("too early");
                         assert!(retries.wait(cause, got_on, &common, &output).await?);
                     }
-                    retries
-                        .wait(ClassifiedError::retriable("the third in a row"), false, &common, &output)
-                        .await
-                        .map(drop)
+                    retries.wait(DataError::retriable("the third in a row"), false, &common, &output).await.map(drop)
                 })
             });
-            assert_eq!(task.poll().await.unwrap_err().0, "the third in a row");
+            assert_eq!(task.poll().await.unwrap_err().message, "the third in a row");
         });
     }
 }

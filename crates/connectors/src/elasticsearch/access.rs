@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ottla_connect_api::config::{Config, InvalidConfig};
-use ottla_connect_api::{ClassifiedError, DataError, Health};
+use ottla_connect_api::{DataError, Health};
 use ottla_env::backoff::Backoff;
 use ottla_env::random;
 use ottla_env::time::{self, Instant};
@@ -166,9 +166,9 @@ impl Client {
                         self.health.working();
                         return Ok((response.status, response.body));
                     }
-                    ClassifiedError { message: format!("{error}: {}", shown(&response.body)), ..error }
+                    DataError { message: format!("{error}: {}", shown(&response.body)), ..error }
                 }
-                Err(error) => ClassifiedError::retriable(format!("the node cannot be reached: {error}")),
+                Err(error) => DataError::retriable(format!("the node cannot be reached: {error}")),
             };
             if let Some(delay) = error.retry_after {
                 self.postpone(delay);

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 use ottla_env::log_limit::LogLimit;
 
 use ottla_http::Method;
@@ -53,7 +53,7 @@ pub(super) async fn write(
                 continue;
             }
             400 | 413 if is_refused(status, &answer) => {
-                vec![Verdict::Failed(ClassifiedError::invalid_record(text(status, &answer)))]
+                vec![Verdict::Failed(DataError::invalid_record(text(status, &answer)))]
             }
             _ => return Err(DataError::new(text(status, &answer))),
         };
@@ -101,13 +101,13 @@ pub(super) async fn write(
                 }
                 Verdict::Conflict(cause) => (settings.on_conflict, cause),
                 Verdict::Failed(error) if error.is_invalid_record() => (settings.on_malformed, error.message),
-                Verdict::Failed(error) => return Err(error.into()),
-                Verdict::Ambiguous(cause) => return Err(DataError(cause)),
+                Verdict::Failed(error) => return Err(error),
+                Verdict::Ambiguous(cause) => return Err(DataError::new(cause)),
             };
             refused.extend(refuse(on_refusal, cause).map(|cause| (number, cause)));
         }
         if let Some((_, cause)) = again.first() {
-            retry::wait(&client.health, ClassifiedError::retriable(cause), &mut pauses).await?;
+            retry::wait(&client.health, DataError::retriable(cause), &mut pauses).await?;
             batches.push_front(again.into_iter().map(|(operation, _)| operation).collect());
         }
     }
@@ -122,7 +122,7 @@ pub(super) fn refuse(on_refusal: OnRefusal, cause: String) -> Option<DataError> 
             tracing::warn!("skipped a record: {cause}");
             warnings::RECORD_SKIPPED.report("");
         }
-        OnRefusal::Report => return Some(DataError(cause)),
+        OnRefusal::Report => return Some(DataError::new(cause)),
     }
     None
 }

@@ -27,8 +27,7 @@ pub(super) fn plain(style: Style, schema: Option<&Schema>, value: Value) -> Resu
         },
         (Value::Struct(values), Type::Struct(fields)) if values.len() == fields.len() => {
             let member = |(field, value): (&Field, Value)| {
-                let value = plain(style, Some(&field.schema), value)
-                    .map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
+                let value = plain(style, Some(&field.schema), value).map_err(|error| error.context(&field.name))?;
                 Ok::<_, DataError>((Value::String(field.name.clone()), value))
             };
             Value::Map(fields.iter().zip(values).map(member).collect::<Result<_, _>>()?)
@@ -107,6 +106,6 @@ mod tests {
         assert_eq!(member(&ignored, "day"), Some(&Value::Int32(2)));
 
         let lacking = Value::Struct(vec![Value::Null, Value::Int32(1), tags, Value::Null]);
-        assert_eq!(plain(style, Some(&schema), lacking).unwrap_err().0, "price: a required bytes is null");
+        assert_eq!(plain(style, Some(&schema), lacking).unwrap_err().message, "price: a required bytes is null");
     }
 }

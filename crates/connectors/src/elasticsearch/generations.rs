@@ -62,7 +62,7 @@ impl Generations {
         if let Err(cause) = register(client, resource, &format!("{PREFIX}{topic}"), Some(id), &mut ids).await? {
             if ids.iter().any(|known| known != id) {
                 // Only this task knows that the topic was recreated.
-                return Err(SinkError::Permanent(DataError(format!(
+                return Err(SinkError::Permanent(DataError::new(format!(
                     "topic {topic} was recreated, and its ID cannot be stored in the mapping of {resource}: {cause}; \
                      use a new index, because a restart with this one discards records"
                 ))));
@@ -144,7 +144,7 @@ fn generation_of(version: i64) -> Option<i64> {
 pub(super) fn check_conflict(cause: &str) -> Result<(), DataError> {
     let generation = |label: &str| generation_of(cause.rsplit_once(label)?.1.split_once(']')?.0.parse::<i64>().ok()?);
     match generation("current version [").zip(generation("provided [")) {
-        Some((stored, own)) if stored > own => Err(DataError(format!(
+        Some((stored, own)) if stored > own => Err(DataError::new(format!(
             "{cause}; the document was written from a recreated topic: restore the topic IDs in the _meta field of the \
              mapping, or use a new index if other topics or clusters write the same documents"
         ))),

@@ -202,6 +202,6 @@ mod tests {
         assert_eq!(resource(&of_topic, "_Orders").unwrap(), "shop-orders");
         let existing = Target::Existing { resources: [("a".to_owned(), "b".to_owned())].into(), are_streams: false };
         assert_eq!(resource(&existing, "a").unwrap(), "b");
-        assert!(resource(&existing, "c").unwrap_err().0.contains("topic c"));
+        assert!(resource(&existing, "c").unwrap_err().message.contains("topic c"));
     }
 }

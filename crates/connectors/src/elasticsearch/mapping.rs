@@ -124,7 +124,7 @@ mod tests {
         assert_eq!(mapping(Some(&schema), true).unwrap(), expected);
         expected["properties"]["counts"] = json!({"properties": {"key": text, "value": {"type": "long"}}});
         assert_eq!(mapping(Some(&schema), false).unwrap(), expected);
-        assert!(mapping(None, true).unwrap_err().0.contains("schema.ignore"));
+        assert!(mapping(None, true).unwrap_err().message.contains("schema.ignore"));
         assert!(mapping(Some(&Schema::new(Type::String)), true).is_err());
     }
 }

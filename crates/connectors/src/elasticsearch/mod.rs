@@ -23,7 +23,7 @@ mod tests;
 mod verdict;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Direction, Plugin, SinkTask};
+use ottla_connect_api::connector::{Direction, Plugin};
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
@@ -88,9 +88,5 @@ impl Plugin for DocumentSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(ElasticsearchTask::new(Settings::new(*self, &config)?)?))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 }

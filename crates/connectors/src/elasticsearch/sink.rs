@@ -104,7 +104,7 @@ impl ElasticsearchTask {
                 self.waiting_bytes += operation.lines.len();
                 self.waiting.push((number, operation));
             }
-            Err(DataError(cause)) => {
+            Err(DataError { message: cause, .. }) => {
                 self.errant.extend(refuse(settings.on_invalid, cause).map(|cause| (number, cause)));
             }
         }

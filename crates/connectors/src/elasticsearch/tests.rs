@@ -184,7 +184,7 @@ fn an_index_gets_the_mapping_of_a_schema() {
     assert_eq!(outcome.bulks[0][1], json!({"n": 1}));
 
     let without = put(Elasticsearch, &[], &[("schema.ignore", "false")], numbers(1));
-    assert!(without.errant.unwrap()[0].cause.0.contains("schema.ignore=true"));
+    assert!(without.errant.unwrap()[0].cause.message.contains("schema.ignore=true"));
 }
 
 #[test]
@@ -200,7 +200,10 @@ fn refused_documents_are_named() {
     let outcome = put(Elasticsearch, &[(200, MALFORMED)], &[("linger.ms", "60000")], numbers(2));
     let errant = outcome.errant.unwrap();
     assert_eq!((errant.len(), errant[0].place), (1, 0));
-    assert!(errant[0].cause.0.contains("failed to parse field [n]") && errant[0].cause.0.contains("For input string"));
+    assert!(
+        errant[0].cause.message.contains("failed to parse field [n]")
+            && errant[0].cause.message.contains("For input string")
+    );
     let ignored = put(Elasticsearch, &[(200, MALFORMED)], &[("behavior.on.malformed.documents", "ignore")], numbers(2));
     assert_eq!(ignored.errant, Ok(vec![]));
     let tolerated = [("behavior.on.malformed.documents", "ignore"), ("errors.tolerance", "all")];
@@ -235,13 +238,13 @@ fn busy_nodes_are_asked_again() {
     assert_eq!(outcome.bulks.iter().map(|lines| lines.len() / 2).collect::<Vec<_>>(), [2, 2, 1]);
     assert_eq!(outcome.bulks[2][1], json!({"n": 1}), "only the rejected document");
     let outcome = put(Elasticsearch, &[(503, "a"), (503, "b")], &[linger, ("max.retries", "1")], numbers(1));
-    assert!(outcome.errant.unwrap_err().cause().0.contains("status 503: b"));
+    assert!(outcome.errant.unwrap_err().cause().message.contains("status 503: b"));
     let outcome = put(Elasticsearch, &[(401, "who")], &[linger, ("max.retries", "1")], numbers(1));
-    assert!(outcome.errant.unwrap_err().cause().0.contains("status 401: who"));
+    assert!(outcome.errant.unwrap_err().cause().message.contains("status 401: who"));
     let outcome = put(Elasticsearch, &[(200, "<html>")], &[linger], numbers(1));
-    assert!(outcome.errant.unwrap_err().cause().0.contains("not valid JSON"));
+    assert!(outcome.errant.unwrap_err().cause().message.contains("not valid JSON"));
     let outcome = put(Elasticsearch, &[(400, "<html>")], &[linger], numbers(2));
-    assert!(outcome.errant.unwrap_err().cause().0.contains("status 400: <html>"), "no record is to blame");
+    assert!(outcome.errant.unwrap_err().cause().message.contains("status 400: <html>"), "no record is to blame");
 }
 
 #[test]
@@ -261,7 +264,8 @@ fn records_without_a_document_are_refused_by_themselves() {
     records[2].record.key.value = Value::String("k".repeat(513));
     records[3].record.value = Data { schema: None, value: Value::Int64(1) };
     let outcome = put(Elasticsearch, &[], &[], records.clone());
-    let causes: Vec<_> = outcome.errant.unwrap().into_iter().map(|errant| (errant.place, errant.cause.0)).collect();
+    let causes: Vec<_> =
+        outcome.errant.unwrap().into_iter().map(|errant| (errant.place, errant.cause.message)).collect();
     for (place, cause) in ["behavior.on.null.values", "no key", "513 bytes", "must be an object"].iter().enumerate() {
         assert!(causes[place].0 == place && causes[place].1.contains(cause), "{causes:?}");
     }

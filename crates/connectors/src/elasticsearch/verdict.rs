@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 use serde_json::Value as Json;
 
 use super::operation::Operation;
@@ -17,7 +17,7 @@ pub(super) enum Verdict {
     Conflict(String),
     /// The error can concern the document or the whole index. See [`attribute`].
     Ambiguous(String),
-    Failed(ClassifiedError),
+    Failed(DataError),
 }
 
 /// The types of errors that a document causes.
@@ -85,7 +85,7 @@ fn verdict((action, item): (&String, &Json)) -> Verdict {
             200..300 => Verdict::Written,
             // A document that is missing needs no deletion.
             404 if action == "delete" => Verdict::Written,
-            _ => Verdict::Failed(ClassifiedError::needs_operator(format!("status {status}"))),
+            _ => Verdict::Failed(DataError::needs_operator(format!("status {status}"))),
         };
     };
     let (mut types, mut reasons, mut cause) = (Vec::new(), Vec::new(), Some(error));
@@ -101,11 +101,11 @@ fn verdict((action, item): (&String, &Json)) -> Verdict {
     // Before Elasticsearch 7.5, a header shows that a processor of an ingest pipeline has failed on the document.
     || status == 400 && error.pointer("/header/processor_type").is_some();
     match status {
-        429 | 502..=504 => Verdict::Failed(ClassifiedError::retriable(text)),
+        429 | 502..=504 => Verdict::Failed(DataError::retriable(text)),
         _ if types.contains(&CONFLICT) => Verdict::Conflict(text),
-        _ if is_invalid => Verdict::Failed(ClassifiedError::invalid_record(text)),
+        _ if is_invalid => Verdict::Failed(DataError::invalid_record(text)),
         400 if types.iter().any(|name| AMBIGUOUS.contains(name)) => Verdict::Ambiguous(text),
-        _ => Verdict::Failed(ClassifiedError::needs_operator(text)),
+        _ => Verdict::Failed(DataError::needs_operator(text)),
     }
 }
 
@@ -120,7 +120,7 @@ pub(super) fn attribute<'o>(verdicts: &mut [Verdict], operations: impl Iterator<
         if let Verdict::Ambiguous(cause) = verdict
             && operation.action_and_index().is_some_and(|target| written.contains(&target))
         {
-            *verdict = Verdict::Failed(ClassifiedError::invalid_record(cause));
+            *verdict = Verdict::Failed(DataError::invalid_record(cause));
         }
     }
 }
@@ -145,9 +145,9 @@ mod tests {
             Verdict::Written,
             Verdict::Written,
             Verdict::Conflict("version_conflict_engine_exception: [3]: newer".to_owned()),
-            Verdict::Failed(ClassifiedError::invalid_record(malformed)),
-            Verdict::Failed(ClassifiedError::retriable("es_rejected_execution_exception: queue is full")),
-            Verdict::Failed(ClassifiedError::needs_operator("index_not_found_exception: no such index [a]")),
+            Verdict::Failed(DataError::invalid_record(malformed)),
+            Verdict::Failed(DataError::retriable("es_rejected_execution_exception: queue is full")),
+            Verdict::Failed(DataError::needs_operator("index_not_found_exception: no such index [a]")),
         ];
         assert_eq!(verdicts(answer, 6).unwrap(), expected);
         assert_eq!(verdicts(br#"{"errors": false}"#, 2).unwrap(), [Verdict::Written, Verdict::Written]);

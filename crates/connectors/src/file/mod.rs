@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
-use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceTask};
+use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SourceTask};
 use ottla_connect_api::sink::Sink;
 
 use crate::renamed::Stored;
@@ -87,9 +87,5 @@ impl Plugin for FileStreamSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(sink::FileSink::new(path(&config, &SINK_FILE))))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 }

@@ -45,7 +45,7 @@ impl Plugin for Datagen {
         let given: Vec<_> = [&QUICKSTART, &SCHEMA, &SCHEMA_FILE].into_iter().filter(is_given).collect();
         match given.as_slice() {
             [key] if key.name == SCHEMA_FILE.name => Vec::new(),
-            [key] => plan(config).err().map(|e| config.invalid(key, e.0)).into_iter().collect(),
+            [key] => plan(config).err().map(|e| config.invalid(key, e.message)).into_iter().collect(),
             _ => vec![config.invalid(&QUICKSTART, "one of quickstart, schema.string and schema.filename is required")],
         }
     }

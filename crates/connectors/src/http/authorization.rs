@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, InvalidConfig};
 use ottla_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ottla_http::{HttpClient, Method, Request, basic_authorization, path_segment};
@@ -55,7 +55,7 @@ impl Authorization {
     }
 
     /// The header of the next request.
-    pub(super) async fn header(&mut self, timeout: Duration) -> Result<Option<HeaderValue>, ClassifiedError> {
+    pub(super) async fn header(&mut self, timeout: Duration) -> Result<Option<HeaderValue>, DataError> {
         match self {
             Self::None => Ok(None),
             Self::Static(header) => Ok(Some(header.clone())),
@@ -97,13 +97,13 @@ impl Tokens {
         Ok(Self { client, form, property: config.string(&properties::TOKEN_PROPERTY)?, current: None })
     }
 
-    async fn header(&mut self, timeout: Duration) -> Result<HeaderValue, ClassifiedError> {
+    async fn header(&mut self, timeout: Duration) -> Result<HeaderValue, DataError> {
         if let Some(current) = &self.current {
             return Ok(current.clone());
         }
         let mut request = Request::new(self.form.clone().into());
         *request.method_mut() = Method::POST;
-        *request.uri_mut() = target(&self.client).map_err(ClassifiedError::needs_operator)?;
+        *request.uri_mut() = target(&self.client).map_err(DataError::needs_operator)?;
         let form = HeaderValue::from_static("application/x-www-form-urlencoded");
         request.headers_mut().insert(CONTENT_TYPE, form);
         let answer = success("the token endpoint", self.client.request_full(request, timeout).await, &[])?;
@@ -111,7 +111,7 @@ impl Tokens {
         let token = answer.get(&self.property).and_then(serde_json::Value::as_str);
         let header = token.and_then(|token| secret(&format!("Bearer {token}")));
         let header = header.ok_or_else(|| {
-            ClassifiedError::needs_operator(format!(
+            DataError::needs_operator(format!(
                 "the token endpoint returned no {} for the {AUTHORIZATION} header",
                 self.property
             ))

@@ -9,7 +9,7 @@ mod tests;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Direction, Plugin, SinkTask};
+use ottla_connect_api::connector::{Direction, Plugin};
 use ottla_connect_api::sink::Sink;
 
 use sink::HttpTask;
@@ -41,9 +41,5 @@ impl Plugin for HttpSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(HttpTask::new(&config)?))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 }

@@ -8,7 +8,7 @@ use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
-use ottla_connect_api::{ClassifiedError, Converter as _, DataError, Health, Work};
+use ottla_connect_api::{Converter as _, DataError, Health, Work};
 
 use ottla_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use ottla_http::{FullResponse, HttpClient, Method, Request, Uri};
@@ -65,13 +65,8 @@ struct Batch {
 }
 
 /// The body of a successful response. `invalid` has the statuses with which this server rejects a record.
-pub(super) fn success(
-    server: &str,
-    response: io::Result<FullResponse>,
-    invalid: &[u16],
-) -> Result<Vec<u8>, ClassifiedError> {
-    let response =
-        response.map_err(|error| ClassifiedError::retriable(format!("{server} cannot be reached: {error}")))?;
+pub(super) fn success(server: &str, response: io::Result<FullResponse>, invalid: &[u16]) -> Result<Vec<u8>, DataError> {
+    let response = response.map_err(|error| DataError::retriable(format!("{server} cannot be reached: {error}")))?;
     if (200..300).contains(&response.status) {
         return Ok(response.body);
     }
@@ -79,7 +74,7 @@ pub(super) fn success(
     let error = retry::http_error(&response, format!("{server} returned status {}: {shown}", response.status));
     let is_of_connection = response.status == 400 && INVALID_CONNECTION.iter().any(|part| shown.contains(part));
     Err(if invalid.contains(&response.status) && !is_of_connection && !error.is_retriable() {
-        ClassifiedError::invalid_record(error)
+        DataError::invalid_record(error)
     } else {
         error
     })
@@ -200,7 +195,7 @@ impl HttpTask {
     }
 
     /// Sends a body, again while the server or the network fails.
-    async fn send(&mut self, body: Vec<u8>) -> Result<(), ClassifiedError> {
+    async fn send(&mut self, body: Vec<u8>) -> Result<(), DataError> {
         let mut request = Request::new(body.into());
         *request.method_mut() = Method::POST;
         *request.uri_mut() = self.target.clone();
@@ -247,17 +242,17 @@ impl Sink for HttpTask {
             for (index, records) in records.chunks(size).enumerate() {
                 let outcome = match self.body(records).await {
                     Ok(body) => self.send(body).await,
-                    Err(error) => Err(ClassifiedError::invalid_record(error)),
+                    Err(error) => Err(DataError::invalid_record(error)),
                 };
                 self.health.working();
                 let from = records.first().map(place).unwrap_or_default();
                 match outcome {
                     Ok(()) => {}
                     Err(error) if error.is_invalid_record() && self.skips => {
-                        self.errant.push(Errant { place: index, cause: error.into() });
+                        self.errant.push(Errant { place: index, cause: error });
                     }
                     // The worker restarts the task, so it continues when the server accepts its requests again.
-                    Err(error) => return Err(SinkError::Retriable(error.context(from).into())),
+                    Err(error) => return Err(SinkError::Retriable(error.context(from))),
                 }
             }
             Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))

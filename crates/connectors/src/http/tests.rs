@@ -206,7 +206,9 @@ fn an_error_of_the_token_endpoint_rejects_no_record() {
         ("oauth2.client.secret", "wrong"),
     ];
     for status in [200, 400, 401] {
-        assert!(put("/", &[status], &properties, &strings(["a"])).0.unwrap_err().cause().0.contains("token endpoint"));
+        assert!(
+            put("/", &[status], &properties, &strings(["a"])).0.unwrap_err().cause().message.contains("token endpoint")
+        );
     }
 }
 

@@ -1,6 +1,6 @@
 //! [`TableError`]: why a record is not in its table.
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::{DataError, ErrorClass};
 
 use super::catalog::{CatalogError, TableName};
 use super::data::file::FileError;
@@ -8,16 +8,16 @@ use super::data::file::FileError;
 /// Why a record is not in its table.
 #[derive(Debug)]
 pub(super) enum TableError {
-    Failed(ClassifiedError),
+    Failed(DataError),
     /// Another task has written records of the same partitions, or the table has been replaced.
     Overtaken(String),
     /// A retriable error has discarded the rows of a file, so the worker must read their records again.
-    RowsLost(ClassifiedError),
+    RowsLost(DataError),
 }
 
-impl From<ClassifiedError> for TableError {
-    fn from(error: ClassifiedError) -> Self {
-        Self::Failed(error)
+impl From<DataError> for TableError {
+    fn from(error: DataError) -> Self {
+        Self::Failed(error.or_class(ErrorClass::NeedsOperator))
     }
 }
 
@@ -34,21 +34,15 @@ impl From<CatalogError> for TableError {
     fn from(error: CatalogError) -> Self {
         Self::Failed(match error {
             CatalogError::Failed(error) => error,
-            CatalogError::Exists | CatalogError::Conflict(_) => ClassifiedError::retriable(error),
-            CatalogError::Missing => ClassifiedError::needs_operator(error),
+            CatalogError::Exists | CatalogError::Conflict(_) => DataError::retriable(error),
+            CatalogError::Missing => DataError::needs_operator(error),
         })
-    }
-}
-
-impl From<DataError> for TableError {
-    fn from(error: DataError) -> Self {
-        Self::Failed(error.into())
     }
 }
 
 impl TableError {
     pub(super) fn invalid_record(cause: DataError) -> Self {
-        ClassifiedError::invalid_record(cause).into()
+        DataError::invalid_record(cause).into()
     }
 
     /// Names the table.

@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(config.session_token.as_deref(), Some("t"));
         assert_eq!(config.server_side_encryption.as_deref(), Some("aws:kms"));
         assert!(Arc::ptr_eq(&table.with(&map(&[]), &map(&[("client.region", "eu")])).stores, &table.stores));
-        assert!(files.check("/tmp").unwrap_err().0.contains("S3FileIO"));
+        assert!(files.check("/tmp").unwrap_err().message.contains("S3FileIO"));
         assert!(!format!("{files:?}").contains("own"));
     }
 }

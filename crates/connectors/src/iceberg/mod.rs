@@ -28,7 +28,7 @@ mod tests;
 use ottla_client::config::SecurityConfig;
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey, ConfigType, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Plugin, SinkTask};
+use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Plugin};
 use ottla_connect_api::sink::Sink;
 
 use settings::{Settings, TASK};
@@ -86,9 +86,5 @@ impl Plugin for IcebergSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(IcebergTask::new(Settings::new(&config)?)))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 }

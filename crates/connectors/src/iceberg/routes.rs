@@ -98,7 +98,8 @@ impl Routes {
             Self::All(tables) => tables.clone(),
             Self::Matching { field, tables } => {
                 let Some(text) = text(data, field) else { return Ok(Vec::new()) };
-                let matching = try_filter(tables, |(_, regex)| regex.is_match(&text))?.into_iter();
+                let matching =
+                    try_filter(tables, |(_, regex)| regex.is_match(&text)).map_err(DataError::new)?.into_iter();
                 matching.map(|(table, _)| table.clone()).collect()
             }
             // As in Java, in small letters.

@@ -159,7 +159,7 @@ fn hadoop(config: &Config, files: &Files) -> Result<String, InvalidConfig> {
         return Err(config.invalid(key, "it applies only to a catalog of type rest"));
     }
     let warehouse = required(config, &keys::WAREHOUSE, "a catalog of type hadoop requires a location")?;
-    files.check(&warehouse).map_err(|error| config.invalid(&keys::WAREHOUSE, error.0))?;
+    files.check(&warehouse).map_err(|error| config.invalid(&keys::WAREHOUSE, error.message))?;
     Ok(warehouse)
 }
 

@@ -107,7 +107,7 @@ impl IcebergTask {
         for name in names {
             match self.write(&name, record, reading).await.map_err(|failure| failure.of(&name)) {
                 Ok(()) => {}
-                Err(TableError::Failed(error)) if error.is_invalid_record() => refused = refused.or(Some(error.into())),
+                Err(TableError::Failed(error)) if error.is_invalid_record() => refused = refused.or(Some(error)),
                 Err(failure) => {
                     self.recover(failure).await?;
                     return Ok(None);
@@ -147,7 +147,7 @@ impl IcebergTask {
     async fn recover(&mut self, failure: TableError) -> Result<(), DataError> {
         let (cause, pause) = match failure {
             TableError::Failed(error) if !error.is_retriable() => {
-                return Err(retry::obey_retry_after(&self.health, error).await.into());
+                return Err(retry::obey_retry_after(&self.health, error).await);
             }
             TableError::Failed(error) | TableError::RowsLost(error) => {
                 let error = retry::obey_retry_after(&self.health, error).await;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{Offsets, SinkRecord};
 use ottla_connect_api::data::{Data, Value};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::random;
 use ottla_env::time::Instant;
 use uuid::Uuid;
@@ -80,7 +80,7 @@ fn is_duplicate(
 ) -> Result<bool, DataError> {
     reading.is_duplicate(record.record.timestamp_ms, stored).ok_or_else(|| {
         let (topic, partition) = (&record.record.topic, record.partition);
-        DataError(format!(
+        DataError::new(format!(
             "the table contains {topic}-{partition} up to offset {known}, but the topic may have been replaced since: \
              change iceberg.control.topic to append its records, or, if all tables already contain them, set the \
              connector's offset to {known}"
@@ -213,7 +213,7 @@ impl TableSink {
                 self.open.remove(&partition);
             }
             let remedy = "make the column optional with ALTER TABLE, or create tables with iceberg.tables.schema-force-optional=true";
-            return Err(TableError::invalid_record(DataError(if is_null {
+            return Err(TableError::invalid_record(DataError::new(if is_null {
                 format!("{cause}: {remedy}")
             } else {
                 cause
@@ -279,7 +279,7 @@ impl TableSink {
                 Err(error) => return Err(error.into()),
             }
         }
-        Err(ClassifiedError::retriable(cause.as_deref().unwrap_or("the table did not retain the schema change")).into())
+        Err(DataError::retriable(cause.as_deref().unwrap_or("the table did not retain the schema change")).into())
     }
 
     fn begin(&self, settings: &Settings, partition: &Partition) -> Result<OpenFile, TableError> {

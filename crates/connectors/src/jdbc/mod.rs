@@ -22,7 +22,7 @@ mod value;
 use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SinkTask, SourceTask};
+use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SourceTask};
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
@@ -109,10 +109,6 @@ impl Plugin for JdbcSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(sink::JdbcSinkTask::new(&config)?))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 }
 

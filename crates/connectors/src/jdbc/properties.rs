@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::ConfigType::{Boolean, Int, List, Long, Password, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, Between, OneOf};
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, key};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 
 use super::clock::Clock;
@@ -366,7 +366,7 @@ impl Access {
     }
 
     /// Connects, with further attempts while the database is out of reach.
-    pub(super) async fn connect(&self) -> Result<Database, ClassifiedError> {
+    pub(super) async fn connect(&self) -> Result<Database, DataError> {
         let mut left = self.attempts;
         loop {
             left = left.saturating_sub(1);

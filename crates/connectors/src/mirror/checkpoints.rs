@@ -7,7 +7,7 @@ use ottla_client::{Admin, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::Record;
-use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 use ottla_schemas::json::Json;
 
@@ -64,7 +64,7 @@ impl CheckpointTask {
     }
 
     /// Connects, and reads the checkpoints of earlier tasks.
-    async fn clients(&mut self) -> Result<(Admin, Admin), ClassifiedError> {
+    async fn clients(&mut self) -> Result<(Admin, Admin), DataError> {
         if let Some(clients) = &self.clients {
             return Ok(clients.clone());
         }
@@ -89,7 +89,7 @@ impl CheckpointTask {
     }
 
     /// Reads the new pairs of offsets.
-    async fn read_pairs(&mut self, source: &Admin, target: &Admin) -> Result<(), ClassifiedError> {
+    async fn read_pairs(&mut self, source: &Admin, target: &Admin) -> Result<(), DataError> {
         if self.syncs.is_none() {
             let (side, topic) = self.settings.offset_syncs()?;
             let admin = if side == Side::Source { source } else { target };
@@ -108,7 +108,7 @@ impl CheckpointTask {
     }
 
     /// The checkpoints that are new since the last call.
-    async fn checkpoints(&mut self) -> Result<Vec<SourceRecord>, ClassifiedError> {
+    async fn checkpoints(&mut self) -> Result<Vec<SourceRecord>, DataError> {
         let (source, target) = self.clients().await?;
         self.read_pairs(&source, &target).await?;
         let mut found = Vec::new();
@@ -166,7 +166,7 @@ impl CheckpointTask {
     }
 
     /// Commits the translated offsets of groups without members in the target.
-    async fn sync_groups(&mut self) -> Result<(), ClassifiedError> {
+    async fn sync_groups(&mut self) -> Result<(), DataError> {
         let (_, target) = self.clients().await?;
         for (group, checkpoints) in self.groups.iter().filter(|(_, checkpoints)| !checkpoints.is_empty()) {
             if let Err(e) = sync_group(&target, group, checkpoints).await {

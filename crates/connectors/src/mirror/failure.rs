@@ -1,7 +1,7 @@
 //! Classifies the errors of periodic jobs.
 
 use ottla_client::Error;
-use ottla_connect_api::{ClassifiedError, DataError, ErrorClass};
+use ottla_connect_api::{DataError, ErrorClass};
 
 use super::settings::{Side, failed};
 
@@ -9,11 +9,11 @@ pub(super) fn class_of(error: &Error) -> ErrorClass {
     if error.is_retriable() { ErrorClass::Retriable } else { ErrorClass::NeedsOperator }
 }
 
-pub(super) fn classify(side: Side, error: &Error) -> ClassifiedError {
-    ClassifiedError::new(class_of(error), failed(side, error))
+pub(super) fn classify(side: Side, error: &Error) -> DataError {
+    DataError::with_class(class_of(error), failed(side, error))
 }
 
 /// Replaces a retriable error with an empty result, because the job runs again.
-pub(super) fn ignore_retriable<T: Default>(outcome: Result<T, ClassifiedError>) -> Result<T, DataError> {
-    outcome.or_else(|error| if error.is_retriable() { Ok(T::default()) } else { Err(error.into()) })
+pub(super) fn ignore_retriable<T: Default>(outcome: Result<T, DataError>) -> Result<T, DataError> {
+    outcome.or_else(|error| if error.is_retriable() { Ok(T::default()) } else { Err(error) })
 }

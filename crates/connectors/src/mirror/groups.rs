@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_client::{Admin, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use super::failure::{classify, ignore_retriable};
@@ -50,7 +50,7 @@ impl CheckpointConnector {
         Ok(self.settings.config.boolean(&p::ENABLED)? && self.settings.config.boolean(&p::EMIT_CHECKPOINTS)?)
     }
 
-    async fn source(&mut self) -> Result<Admin, ClassifiedError> {
+    async fn source(&mut self) -> Result<Admin, DataError> {
         if let Some(source) = &self.source {
             return Ok(source.clone());
         }
@@ -64,7 +64,7 @@ impl CheckpointConnector {
     }
 
     /// Looks for new groups; `true` if the tasks must be divided again.
-    async fn refresh_groups(&mut self) -> Result<bool, ClassifiedError> {
+    async fn refresh_groups(&mut self) -> Result<bool, DataError> {
         let source = self.source().await?;
         let listing = source.group_listing().await.map_err(|e| classify(Side::Source, &e))?;
         let mut wanted = BTreeSet::new();
@@ -105,7 +105,7 @@ impl CheckpointConnector {
 pub(super) async fn readable_offsets(
     source: &Admin,
     group: &str,
-) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, ClassifiedError> {
+) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, DataError> {
     match source.group_offsets(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
             tracing::warn!(group, %error, "failed to replicate the offsets of a group");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Connector, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::Record;
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
@@ -105,9 +105,9 @@ impl SourceTask for HeartbeatTask {
         Box::pin(async {
             let Some(due) = self.beat.due() else { return std::future::pending().await };
             time::sleep_until(due).await;
-            let record = self.record().map_err(ClassifiedError::from);
+            let record = self.record();
             self.beat.ended(&record, "writing a heartbeat");
-            record.map(|record| vec![record]).map_err(DataError::from)
+            record.map(|record| vec![record])
         })
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ottla_client::config::ConfigError;
 use ottla_client::{Admin, ClientConfig, ConsumerConfig, Error, ProducerConfig};
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time::{self, Instant};
 
 use super::failure::classify;
@@ -77,7 +77,7 @@ impl Settings {
     }
 
     /// An admin client of a cluster.
-    pub(super) async fn admin(&self, side: Side, role: &str) -> Result<Admin, ClassifiedError> {
+    pub(super) async fn admin(&self, side: Side, role: &str) -> Result<Admin, DataError> {
         let mut config = ClientConfig::default();
         self.apply(side, role, "admin.", |name, value| config.set(name, value))?;
         let timeout = u64::try_from(self.config.long(&p::ADMIN_TIMEOUT)?).unwrap_or_default();
@@ -180,7 +180,7 @@ impl Job {
     }
 
     /// Plans the next run. A job that failed runs again soon.
-    pub(super) fn ended<T>(&mut self, outcome: &Result<T, ClassifiedError>, what: &str) {
+    pub(super) fn ended<T>(&mut self, outcome: &Result<T, DataError>, what: &str) {
         let mut wait = self.interval;
         if let Err(cause) = outcome {
             tracing::warn!("{what} failed: {cause}");

@@ -8,7 +8,7 @@ use ottla_client::admin::{ConfigEntry, ConfigResource, NewTopic};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use super::failure::{classify, ignore_retriable};
@@ -66,7 +66,7 @@ impl SourceConnector {
         Ok(is_replicated.then(|| policy.remote(&self.settings.source, topic)))
     }
 
-    async fn clients(&mut self) -> Result<(Admin, Admin), ClassifiedError> {
+    async fn clients(&mut self) -> Result<(Admin, Admin), DataError> {
         if let Some(clients) = &self.clients {
             return Ok(clients.clone());
         }
@@ -78,14 +78,14 @@ impl SourceConnector {
             let replicas = self.settings.config.int(&p::SYNCS_REPLICATION_FACTOR)?;
             let advice = "Create it, or select the other cluster with offset-syncs.topic.location";
             let created = topics::create_compacted(admin, side, &topic, replicas).await;
-            created.map_err(|e| ClassifiedError { message: format!("{e}. {advice}"), ..e })?;
+            created.map_err(|e| DataError { message: format!("{e}. {advice}"), ..e })?;
         }
         self.clients = Some((source.clone(), target.clone()));
         Ok((source, target))
     }
 
     /// Looks for new topics and partitions; `true` if the tasks must be divided again.
-    async fn refresh_topics(&mut self) -> Result<bool, ClassifiedError> {
+    async fn refresh_topics(&mut self) -> Result<bool, DataError> {
         let (source, target) = self.clients().await?;
         let mut selected = Vec::new();
         for (topic, partitions) in topics::list(&source, Side::Source).await? {
@@ -155,7 +155,7 @@ impl SourceConnector {
         })
     }
 
-    async fn sync_configs(&mut self) -> Result<(), ClassifiedError> {
+    async fn sync_configs(&mut self) -> Result<(), DataError> {
         let (source, target) = self.clients().await?;
         for topic in self.known.keys() {
             let Some(remote) = self.remote(topic)? else { continue };
@@ -176,7 +176,7 @@ impl SourceConnector {
         Ok(())
     }
 
-    async fn sync_acls(&mut self) -> Result<(), ClassifiedError> {
+    async fn sync_acls(&mut self) -> Result<(), DataError> {
         let (source, target) = self.clients().await?;
         let of_topics = AclFilter { resource_type: ResourceType::Topic.code(), ..AclFilter::ALL };
         let acls = match source.describe_acls(&of_topics).await {
@@ -264,7 +264,7 @@ impl SourceConnector {
 }
 
 /// A cluster that lacks or denies ACL requests is asked again at the normal interval, not after a short retry delay.
-fn acls_failed(side: Side, error: &Error) -> Result<(), ClassifiedError> {
+fn acls_failed(side: Side, error: &Error) -> Result<(), DataError> {
     if !error.is_unsupported_or_denied() {
         return Err(classify(side, error));
     }
@@ -279,7 +279,7 @@ async fn create(
     target: &Admin,
     missing: &[NewTopic],
     grown: &Partitions,
-) -> Result<Vec<(String, DataError)>, ClassifiedError> {
+) -> Result<Vec<(String, DataError)>, DataError> {
     let mut refused = Vec::new();
     if !missing.is_empty() {
         refused.extend(refusals(target.create_topics(missing, false).await, missing.iter().map(|topic| &topic.name))?);
@@ -302,7 +302,7 @@ async fn create(
 fn refusals<'t, T>(
     response: Result<BTreeMap<String, Result<T, Error>>, Error>,
     topics: impl Iterator<Item = &'t String>,
-) -> Result<Vec<(String, Error)>, ClassifiedError> {
+) -> Result<Vec<(String, Error)>, DataError> {
     match response {
         Ok(outcomes) => Ok(outcomes.into_iter().filter_map(|(topic, outcome)| Some((topic, outcome.err()?))).collect()),
         Err(e) if e.is_unsupported_or_denied() => Ok(topics.map(|topic| (topic.clone(), e.clone())).collect()),

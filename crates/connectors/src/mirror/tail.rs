@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_client::state_topic::{CatchUp, ReadError, Timeout};
 use ottla_client::{Admin, Consumer, ConsumerRecord, ErrorCode, TopicPartition};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::failure::classify;
 use super::settings::{Settings, Side, failed};
@@ -28,10 +28,10 @@ impl Tail {
         side: Side,
         admin: &Admin,
         topic: &str,
-    ) -> Result<Option<Self>, ClassifiedError> {
+    ) -> Result<Option<Self>, DataError> {
         let found = admin.describe_topics(&[topic.to_owned()]).await.map_err(|e| classify(side, &e))?;
         if let Some(denied) = found.iter().find(|view| view.error == ErrorCode::TopicAuthorizationFailed) {
-            return Err(failed(side, format!("topic {topic}: {}", denied.error)).into());
+            return Err(failed(side, format!("topic {topic}: {}", denied.error)));
         }
         if found.iter().all(|topic| topic.partitions.is_empty()) {
             return Ok(None);
@@ -46,7 +46,7 @@ impl Tail {
 
     /// Takes the records up to the present end of the topic. Those that were taken are not read again if the future is
     /// dropped.
-    pub(super) async fn read_to_end(&mut self, mut take: impl FnMut(&ConsumerRecord)) -> Result<(), ClassifiedError> {
+    pub(super) async fn read_to_end(&mut self, mut take: impl FnMut(&ConsumerRecord)) -> Result<(), DataError> {
         let read = CatchUp::start(&self.admin, vec![self.partition.clone()], Timeout::Idle(PATIENCE)).await;
         let read = read.map_err(|e| classify(self.side, &e))?.skip_empty();
         let replay = |records: &[ConsumerRecord]| records.iter().for_each(&mut take);
@@ -54,7 +54,7 @@ impl Tail {
             ReadError::Client(error) => classify(self.side, &error),
             ReadError::TimedOut { .. } => {
                 let cause = failed(self.side, format!("cannot read to the end of {}", self.partition));
-                ClassifiedError::retriable(cause)
+                DataError::retriable(cause)
             }
         })
     }

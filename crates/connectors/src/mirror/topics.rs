@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::Admin;
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use ottla_client::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 
 use super::failure::{class_of, classify};
 use super::filter::Filter;
@@ -16,7 +16,7 @@ use crate::selection::try_filter;
 pub(super) type Partitions = BTreeMap<String, i32>;
 
 /// The topics of a cluster that have partitions.
-pub(super) async fn list(admin: &Admin, side: Side) -> Result<Partitions, ClassifiedError> {
+pub(super) async fn list(admin: &Admin, side: Side) -> Result<Partitions, DataError> {
     let topics = admin.list_topics().await.map_err(|e| classify(side, &e))?;
     let counted =
         topics.iter().map(|topic| (topic.name.to_string(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)));
@@ -24,12 +24,7 @@ pub(super) async fn list(admin: &Admin, side: Side) -> Result<Partitions, Classi
 }
 
 /// Creates a compacted topic with one partition, if it is missing.
-pub(super) async fn create_compacted(
-    admin: &Admin,
-    side: Side,
-    name: &str,
-    replicas: i32,
-) -> Result<(), ClassifiedError> {
+pub(super) async fn create_compacted(admin: &Admin, side: Side, name: &str, replicas: i32) -> Result<(), DataError> {
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: Some(1),
@@ -39,7 +34,7 @@ pub(super) async fn create_compacted(
     };
     let created = admin.create_topic_if_missing(topic, false).await;
     created.map_err(|e| {
-        ClassifiedError::new(class_of(&e), failed(side, format!("cannot create the compacted topic {name}: {e}")))
+        DataError::with_class(class_of(&e), failed(side, format!("cannot create the compacted topic {name}: {e}")))
     })
 }
 

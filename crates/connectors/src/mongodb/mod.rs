@@ -14,7 +14,7 @@ mod tests;
 use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceTask};
+use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SourceTask};
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
@@ -119,10 +119,6 @@ impl Plugin for Mongo {
             Self::Source => Err(DataError::new(format!("{} has no sink tasks", self.class()))),
             Self::Sink => Ok(Box::new(sink::MongoSinkTask::new(config)?)),
         }
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 
     fn files(&self, config: &Config) -> Vec<String> {

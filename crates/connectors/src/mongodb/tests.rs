@@ -262,7 +262,7 @@ fn documents_are_replaced_deleted_and_refused() {
         ];
         let errant = task.put(batch(records)).await.unwrap().rejected;
         assert_eq!(places(&errant), [1, 6], "{errant:?}");
-        assert!(errant[0].cause.0.contains("duplicate key"), "{errant:?}");
+        assert!(errant[0].cause.message.contains("duplicate key"), "{errant:?}");
         let expected = [r#"{"_id": {"k": 1}, "n": 1}"#, r#"{"_id": {"k": 3}, "n": 5}"#];
         assert_eq!(documents(&mut client, "orders").await, expected);
 
@@ -286,7 +286,7 @@ fn documents_are_replaced_deleted_and_refused() {
         assert!(listed.contains("timeField"), "{listed}");
         let mut task = sink(&server, &[("collection", "orders"), ("timeseries.timefield", "at")]);
         let refused = task.put(batch([record(0, "", "{at: 1}")])).await.unwrap_err();
-        assert!(refused.cause().0.contains("not a time series"), "{refused}");
+        assert!(refused.cause().message.contains("not a time series"), "{refused}");
     });
 }
 

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::time::{self, Instant};
 use ottla_security::Secret;
 
@@ -36,13 +36,13 @@ pub(super) struct Connection {
 /// Why a broker refuses a login.
 fn refusal(code: u8) -> LoginError {
     let cause = match code {
-        1 => ClassifiedError::needs_operator("the broker does not support MQTT 3.1.1"),
-        2 | 0x85 => ClassifiedError::needs_operator("the broker rejected the client ID"),
-        3 => ClassifiedError::retriable("the broker is not available"),
-        4 | 0x86 => ClassifiedError::needs_operator("the broker rejected the username or password"),
-        5 | 0x87 => ClassifiedError::needs_operator("the user is not authorized by the broker"),
+        1 => DataError::needs_operator("the broker does not support MQTT 3.1.1"),
+        2 | 0x85 => DataError::needs_operator("the broker rejected the client ID"),
+        3 => DataError::retriable("the broker is not available"),
+        4 | 0x86 => DataError::needs_operator("the broker rejected the username or password"),
+        5 | 0x87 => DataError::needs_operator("the user is not authorized by the broker"),
         v5::FIRST_ERROR.. => v5::error("rejected the connection", code),
-        _ => ClassifiedError::needs_operator(format!("the broker rejected the connection with code {code}")),
+        _ => DataError::needs_operator(format!("the broker rejected the connection with code {code}")),
     };
     LoginError { cause, is_authentication: matches!(code, 4 | 5 | 0x86 | 0x87) }
 }
@@ -54,7 +54,7 @@ impl Connection {
     }
 
     /// As [`Self::open`], with a clean session. Uses MQTT 5 if the broker supports it.
-    pub(super) async fn for_publishing(access: &Access, client_id: &str) -> Result<Self, ClassifiedError> {
+    pub(super) async fn for_publishing(access: &Access, client_id: &str) -> Result<Self, DataError> {
         Ok(Self::open_with(access, client_id, true, Version::V5).await?.0)
     }
 
@@ -68,7 +68,7 @@ impl Connection {
         for server in &access.servers {
             let opened =
                 time::timeout(access.connect_timeout, Self::log_in(access, server, client_id, is_clean, version)).await;
-            match opened.unwrap_or_else(|_| Err(ClassifiedError::retriable("no response").into())) {
+            match opened.unwrap_or_else(|_| Err(DataError::retriable("no response").into())) {
                 Ok(opened) => return Ok(opened),
                 Err(error) => {
                     is_retriable |= error.cause.is_retriable();
@@ -111,7 +111,7 @@ impl Connection {
                 }
                 Ok(Packet::Connected { code, .. }) => return Err(refusal(code)),
                 Ok(_) => {
-                    return Err(ClassifiedError::needs_operator("the broker did not acknowledge the connection").into());
+                    return Err(DataError::needs_operator("the broker did not acknowledge the connection").into());
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -125,7 +125,7 @@ impl Connection {
         client_id: &str,
         is_clean: bool,
         version: Version,
-    ) -> Result<Self, ClassifiedError> {
+    ) -> Result<Self, DataError> {
         let tls = access.tls.as_ref().filter(|_| server.is_encrypted);
         let wire = Wire::new(connect_with(&server.host, server.port, tls).await?);
         let (keepalive, patience) = (access.keepalive, access.connect_timeout);
@@ -202,7 +202,7 @@ impl Connection {
     }
 
     /// Waits until the broker has read all that was sent.
-    pub(super) async fn settle(&mut self) -> Result<(), ClassifiedError> {
+    pub(super) async fn settle(&mut self) -> Result<(), DataError> {
         self.send(PINGREQ).await?;
         loop {
             match self.wire.next(take).await? {

@@ -17,9 +17,7 @@ mod v5;
 use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{
-    Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceKey, SourceTask,
-};
+use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SourceKey, SourceTask};
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
@@ -86,10 +84,6 @@ impl Plugin for MqttSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(MqttSinkTask::new(SinkSettings::new(&config)?)))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 
     fn files(&self, config: &Config) -> Vec<String> {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_connect_api::connector::Errant;
 use ottla_connect_api::data::{Record, Value};
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
-use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 
@@ -46,7 +46,7 @@ struct Flight {
     is_rejected: bool,
     is_tolerant: bool,
     /// The invalid messages that a tolerant task has skipped, by their places.
-    skipped: BTreeMap<usize, ClassifiedError>,
+    skipped: BTreeMap<usize, DataError>,
 }
 
 impl Flight {
@@ -56,7 +56,7 @@ impl Flight {
     }
 
     /// Skips a message if it is invalid and the task tolerates errors. Otherwise returns the error.
-    fn reject(&mut self, place: usize, error: ClassifiedError) -> Result<(), ClassifiedError> {
+    fn reject(&mut self, place: usize, error: DataError) -> Result<(), DataError> {
         if !(self.is_tolerant && error.is_invalid_record()) {
             self.is_rejected = true;
             return Err(error);
@@ -72,7 +72,7 @@ impl Flight {
         place: usize,
         message: &Message,
         connection: &Connection,
-    ) -> Result<bool, ClassifiedError> {
+    ) -> Result<bool, DataError> {
         let start = out.len();
         packet::publish(out, message, connection.version);
         let size = out.len() - start;
@@ -81,12 +81,12 @@ impl Flight {
         };
         out.truncate(start);
         let cause = format!("the message needs a packet of {size} bytes, but the broker's limit is {limit}");
-        self.reject(place, ClassifiedError::invalid_record(cause)).map(|()| false)
+        self.reject(place, DataError::invalid_record(cause)).map(|()| false)
     }
 }
 
-fn late(_: time::Elapsed) -> ClassifiedError {
-    ClassifiedError::retriable("the broker is not acknowledging messages")
+fn late(_: time::Elapsed) -> DataError {
+    DataError::retriable("the broker is not acknowledging messages")
 }
 
 impl MqttSinkTask {
@@ -104,17 +104,17 @@ impl MqttSinkTask {
             other => {
                 let kind = other.type_name();
                 let advice = "use StringConverter or ByteArrayConverter to pass it through unchanged";
-                return Err(DataError(format!(
+                return Err(DataError::new(format!(
                     "a message must be a string or bytes, but the record value is of type {kind}: {advice}"
                 )));
             }
         };
         let topic = record.topic;
         if topic.is_empty() || topic.len() > MAX_TEXT || topic.contains(['+', '#', '\0']) {
-            return Err(DataError(format!("{topic} is not a valid MQTT topic name")));
+            return Err(DataError::new(format!("{topic} is not a valid MQTT topic name")));
         }
         if payload.len() > MAX_BODY - MAX_TEXT - 5 {
-            return Err(DataError(format!("a message of {} bytes is too long for MQTT", payload.len())));
+            return Err(DataError::new(format!("a message of {} bytes is too long for MQTT", payload.len())));
         }
         let (qos, is_retained) = (self.settings.qos, self.settings.is_retained);
         Ok(Message { topic, payload, qos, is_retained, is_duplicate: false, id: 0 })
@@ -129,7 +129,7 @@ impl MqttSinkTask {
             let published = flight.first();
             // Later messages are sent again.
             for (index, error) in flight.skipped.into_iter().filter(|(index, _)| *index < published) {
-                self.errant.extend(places.get(done + index).map(|place| Errant { place: *place, cause: error.into() }));
+                self.errant.extend(places.get(done + index).map(|place| Errant { place: *place, cause: error }));
             }
             done += published;
             if published > 0 {
@@ -143,8 +143,7 @@ impl MqttSinkTask {
             if !error.is_retriable() || began.elapsed() > self.settings.access.retry_time {
                 // After a rejection, each automatic restart would repeat the messages before it.
                 let is_permanent = flight.is_rejected && !error.is_retriable();
-                let cause = DataError::from(error);
-                return Err(if is_permanent { SinkError::Permanent(cause) } else { SinkError::Retriable(cause) });
+                return Err(if is_permanent { SinkError::Permanent(error) } else { SinkError::Retriable(error) });
             }
             self.health.blocked(&error);
             tracing::warn!(%error, "retrying the publish in {} ms", pause.delay().as_millis());
@@ -153,7 +152,7 @@ impl MqttSinkTask {
         Ok(())
     }
 
-    async fn attempt(&mut self, messages: &mut [Message], flight: &mut Flight) -> Result<(), ClassifiedError> {
+    async fn attempt(&mut self, messages: &mut [Message], flight: &mut Flight) -> Result<(), DataError> {
         let settings = &self.settings;
         let connection = match &mut self.connection {
             Some(connection) => connection,
@@ -176,7 +175,7 @@ impl MqttSinkTask {
     }
 }
 
-async fn connect(settings: &SinkSettings) -> Result<Connection, ClassifiedError> {
+async fn connect(settings: &SinkSettings) -> Result<Connection, DataError> {
     let connection = Connection::for_publishing(&settings.access, &settings.client_id).await?;
     if settings.qos == 0 || connection.version != Version::V5 {
         tracing::warn!(
@@ -195,7 +194,7 @@ async fn acknowledged(
     connection: &mut Connection,
     messages: &mut [Message],
     flight: &mut Flight,
-) -> Result<(), ClassifiedError> {
+) -> Result<(), DataError> {
     let window = if messages.first().is_some_and(|message| message.qos == 2) { WINDOW_QOS_2 } else { WINDOW };
     let window = window.min(connection.limits.receive_maximum.unwrap_or(u16::MAX).into());
     loop {

@@ -10,9 +10,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 use ottla_schemas::json::Json;
@@ -76,11 +76,11 @@ struct Reader {
 /// Why a session has ended.
 enum End {
     Closed,
-    Failed(ClassifiedError),
+    Failed(DataError),
 }
 
-impl From<ClassifiedError> for End {
-    fn from(error: ClassifiedError) -> Self {
+impl From<DataError> for End {
+    fn from(error: DataError) -> Self {
         Self::Failed(error)
     }
 }
@@ -134,7 +134,7 @@ pub(super) async fn run(
             pause = BACKOFF;
         }
         if !error.is_retriable() || reader.connected.elapsed() > reader.settings.access.retry_time {
-            return Err(error.into());
+            return Err(error);
         }
         tracing::warn!(%error, "reconnecting to the MQTT broker in {} ms", pause.delay().as_millis());
         tokio::select! {
@@ -204,7 +204,7 @@ impl Reader {
                 }
                 // The backlog of a session may precede SUBACK, so each message restarts the timeout.
                 () = time::sleep(self.settings.access.connect_timeout), if !self.is_subscribed => {
-                    return Err(ClassifiedError::needs_operator(NO_SUBACK).into());
+                    return Err(DataError::needs_operator(NO_SUBACK).into());
                 }
             }
         }
@@ -231,12 +231,10 @@ impl Reader {
     }
 
     /// Checks the answers to the subscriptions.
-    fn check(&self, answers: &[u8]) -> Result<(), ClassifiedError> {
+    fn check(&self, answers: &[u8]) -> Result<(), DataError> {
         for (filter, answer) in self.settings.filters.iter().zip(answers) {
             if *answer == REFUSED {
-                return Err(ClassifiedError::needs_operator(format!(
-                    "the broker rejected the subscription to {filter}"
-                )));
+                return Err(DataError::needs_operator(format!("the broker rejected the subscription to {filter}")));
             }
             if *answer < self.settings.qos {
                 tracing::warn!(topic = filter, qos = answer, "the broker granted a lower QoS than mqtt.qos");

@@ -1,7 +1,7 @@
 //! What MQTT 5 adds for a publisher: the limits in CONNACK, and reason codes.
 
 use bytes::{Buf as _, Bytes};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use crate::database::server_error;
 
@@ -48,7 +48,7 @@ fn skip_string(bytes: &mut Bytes) -> Option<()> {
 }
 
 /// The error for a reason code. `action` is what the broker did.
-pub(super) fn error(action: &str, code: u8) -> ClassifiedError {
+pub(super) fn error(action: &str, code: u8) -> DataError {
     let (reason, is_retriable) = match code {
         0x87 => ("not authorized", false),
         0x88 | 0x89 | 0x8B => ("server unavailable", true),
@@ -66,10 +66,10 @@ pub(super) fn error(action: &str, code: u8) -> ClassifiedError {
 }
 
 /// The error for the reason code with which the broker has rejected one message.
-pub(super) fn rejection(topic: &str, code: u8) -> ClassifiedError {
+pub(super) fn rejection(topic: &str, code: u8) -> DataError {
     let error = error(&format!("rejected a message for topic {topic}"), code);
     // Other codes concern the client or the topic.
-    if matches!(code, 0x95 | 0x99) { ClassifiedError::invalid_record(error) } else { error }
+    if matches!(code, 0x95 | 0x99) { DataError::invalid_record(error) } else { error }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
-use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceTask};
+use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SourceTask};
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
@@ -95,10 +95,6 @@ impl Plugin for ObjectSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(ObjectTask::new(Settings::new(*self, &config)?)?))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 
     fn files(&self, config: &Config) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! [`adopt`]: entries of a stream that tasks have read and not acknowledged, and that no task reads again because the
 //! connector has fewer tasks now.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::connection::Reply;
 use super::nodes::Nodes;
@@ -30,7 +30,7 @@ fn names(reply: Reply) -> Vec<String> {
 }
 
 /// Gives the entries of consumers without a task to this task.
-pub(super) async fn adopt(nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), ClassifiedError> {
+pub(super) async fn adopt(nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), DataError> {
     let StreamSettings { stream, group, consumer, .. } = settings;
     let known = nodes.run(stream, &["XINFO", "CONSUMERS", stream, group].map(str::as_bytes)).await?;
     for name in names(known).iter().filter(|name| settings.is_abandoned(name)) {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Guard;
 use ottla_env::{task, time};
 use ottla_security::Transport;
@@ -53,7 +53,7 @@ fn is_retriable(error: &str) -> bool {
 }
 
 /// The error of a server.
-pub(super) fn refusal(message: String) -> ClassifiedError {
+pub(super) fn refusal(message: String) -> DataError {
     let is_of_cluster = ["ASK ", "CROSSSLOT", "MOVED"].iter().any(|begin| message.starts_with(begin));
     let advice = if is_of_cluster { ": the server is a Redis Cluster node, so set redis.cluster=true" } else { "" };
     server_error(is_retriable(&message), format!("{message}{advice}"))
@@ -65,7 +65,7 @@ pub(super) fn error(reply: &Reply) -> Option<String> {
     Some(format!("{} {}", error.code(), error.details().unwrap_or_default()))
 }
 
-fn failure(error: RedisError) -> ClassifiedError {
+fn failure(error: RedisError) -> DataError {
     match error.code() {
         Some(code) => refusal(format!("{code} {}", error.detail().unwrap_or_default())),
         None => server_error(error.is_io_error(), error),
@@ -84,13 +84,10 @@ fn no_setup() -> RedisConnectionInfo {
     RedisConnectionInfo::default().set_skip_set_lib_name()
 }
 
-async fn within<T, E: From<ClassifiedError>>(
-    timeout: Duration,
-    work: impl Future<Output = Result<T, E>>,
-) -> Result<T, E> {
+async fn within<T, E: From<DataError>>(timeout: Duration, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
     time::timeout(timeout, work)
         .await
-        .unwrap_or_else(|_| Err(ClassifiedError::retriable("the server is not responding").into()))
+        .unwrap_or_else(|_| Err(DataError::retriable("the server is not responding").into()))
 }
 
 /// Copies bytes until an error occurs. The end of the connection is passed to the driver, after the last replies.
@@ -99,7 +96,7 @@ async fn transfer(
     pipe: &mut DuplexStream,
     budget: &AtomicUsize,
     is_closed: &mut bool,
-) -> ClassifiedError {
+) -> DataError {
     match carry(server, pipe, Some(budget)).await {
         Ok(by_server) => *is_closed |= by_server,
         Err(error) => return error.into(),
@@ -117,7 +114,7 @@ pub(super) async fn open(
 ) -> Result<Connection, LoginError> {
     // The worker has checked a configured server, but only the first address of a list of Sentinels.
     if let Some(guard) = guard.filter(|_| access.master.is_some() || !access.servers.contains(server)) {
-        guard.check(&server.0, server.1).await.map_err(|refused| ClassifiedError::needs_operator(refused.0))?;
+        guard.check(&server.0, server.1).await.map_err(|refused| DataError::needs_operator(refused.message))?;
     }
     Connection::open(access, server).await
 }
@@ -184,7 +181,7 @@ impl Connection {
     }
 
     /// Sends commands in a pipeline, and returns a reply for each. Nothing is retried.
-    pub(super) async fn ask(&mut self, commands: Vec<Cmd>) -> Result<Vec<Reply>, ClassifiedError> {
+    pub(super) async fn ask(&mut self, commands: Vec<Cmd>) -> Result<Vec<Reply>, DataError> {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
@@ -205,13 +202,13 @@ impl Connection {
     }
 
     /// Runs a command. An error of the server is returned as one.
-    pub(super) async fn run(&mut self, words: &[&[u8]]) -> Result<Reply, ClassifiedError> {
+    pub(super) async fn run(&mut self, words: &[&[u8]]) -> Result<Reply, DataError> {
         let reply = self.ask(vec![command(words)]).await?.pop().unwrap_or(Reply::Nil);
         error(&reply).map_or(Ok(reply), |error| Err(refusal(error)))
     }
 
     /// Subscribes to channels. The receiver closes when the connection is lost.
-    pub(super) async fn subscribe(self, pattern: &str) -> Result<mpsc::Receiver<Msg>, ClassifiedError> {
+    pub(super) async fn subscribe(self, pattern: &str) -> Result<mpsc::Receiver<Msg>, DataError> {
         let Self { transport, timeout, mut is_closed, .. } = self;
         let (mut pipe, other) = duplex(PIECE);
         let (mut requests, mut messages) = PubSub::new(&no_setup(), other).await.map_err(failure)?.split();

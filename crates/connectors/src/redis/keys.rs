@@ -10,8 +10,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use futures_util::FutureExt as _;
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SourceKey;
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 use redis::Msg;
 use tokio::sync::mpsc::Receiver;
@@ -84,10 +84,10 @@ fn key(notification: &Msg) -> Option<Key> {
 }
 
 /// The classes that a value of `notify-keyspace-events` lacks. Fails if it disables keyspace notifications.
-fn missing_classes(events: &str) -> Result<String, ClassifiedError> {
+fn missing_classes(events: &str) -> Result<String, DataError> {
     let has = |class: char| events.contains(['A', class]);
     if !events.contains('K') {
-        return Err(ClassifiedError::needs_operator(format!(
+        return Err(DataError::needs_operator(format!(
             "keyspace notifications are disabled on the server: set notify-keyspace-events to KEA instead of '{events}'"
         )));
     }
@@ -95,7 +95,7 @@ fn missing_classes(events: &str) -> Result<String, ClassifiedError> {
 }
 
 /// Identifies a server process. `None` without permission for INFO.
-async fn run_id(connection: &mut Connection) -> Result<Option<String>, ClassifiedError> {
+async fn run_id(connection: &mut Connection) -> Result<Option<String>, DataError> {
     let reply = connection.ask(vec![command(&[b"INFO", b"server"])]).await?.pop();
     let Some(Reply::BulkString(info)) = reply else { return Ok(None) };
     Ok(String::from_utf8_lossy(&info).lines().find_map(|line| line.strip_prefix("run_id:")).map(str::to_owned))
@@ -153,7 +153,7 @@ impl Session for Reader {
 
 impl Reader {
     /// Opens the connection that reads values. Ends the subscription if the address now leads to another server.
-    async fn connect(&mut self, nodes: &mut Nodes) -> Result<Connection, ClassifiedError> {
+    async fn connect(&mut self, nodes: &mut Nodes) -> Result<Connection, DataError> {
         let mut connection = nodes.open(0).await?;
         if self.server.is_some() && run_id(&mut connection).await? != self.server {
             self.take_notifications()?;
@@ -163,7 +163,7 @@ impl Reader {
     }
 
     /// Queues the keys of the notifications that have arrived.
-    fn take_notifications(&mut self) -> Result<(), ClassifiedError> {
+    fn take_notifications(&mut self) -> Result<(), DataError> {
         while self.changed.queue.len() < MAX_CHANGED
             && let Some(notifications) = &mut self.notifications
             && let Some(notification) = tokio::task::unconstrained(notifications.recv()).now_or_never()
@@ -174,20 +174,20 @@ impl Reader {
     }
 
     /// Queues the key of a notification. `None` means that the subscription is lost.
-    fn notice(&mut self, notification: Option<Msg>) -> Result<(), ClassifiedError> {
+    fn notice(&mut self, notification: Option<Msg>) -> Result<(), DataError> {
         let Some(notification) = notification else {
             self.notifications = None;
             warnings::REDIS_SUBSCRIPTION.report("");
             let lost = if self.settings.has_snapshot { "deletions" } else { "changes" };
             let cause =
                 format!("the subscription has lost its connection; {lost} of keys are lost until it is restored");
-            return Err(ClassifiedError::retriable(cause));
+            return Err(DataError::retriable(cause));
         };
         self.changed.add(key(&notification));
         Ok(())
     }
 
-    async fn subscribe(&self, mut connection: Connection) -> Result<Receiver<Msg>, ClassifiedError> {
+    async fn subscribe(&self, mut connection: Connection) -> Result<Receiver<Msg>, DataError> {
         // The user may lack the permission to ask.
         if let Ok(Reply::Array(setting)) = connection.run(&[b"CONFIG", b"GET", b"notify-keyspace-events"]).await
             && let Some(Reply::BulkString(events)) = setting.get(1)
@@ -206,10 +206,10 @@ impl Reader {
     }
 
     /// The next keys after a cursor, and the cursor after them.
-    async fn scan(&self, connection: &mut Connection, from: &str) -> Result<(String, Vec<Key>), ClassifiedError> {
+    async fn scan(&self, connection: &mut Connection, from: &str) -> Result<(String, Vec<Key>), DataError> {
         let count = self.settings.batch_size.to_string();
         let words = ["SCAN", from, "MATCH", &self.settings.pattern, "COUNT", &count].map(str::as_bytes);
-        let malformed = || ClassifiedError::needs_operator("the SCAN reply contains no key list");
+        let malformed = || DataError::needs_operator("the SCAN reply contains no key list");
         let Reply::Array(parts) = connection.run(&words).await? else { return Err(malformed()) };
         let Ok([Reply::BulkString(next), Reply::Array(keys)]) = <[Reply; 2]>::try_from(parts) else {
             return Err(malformed());

@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{
-    Connector, Direction, NumberedTasks, OffsetReader, Plugin, SameTasks, SinkTask, SourceKey, SourceTask,
+    Connector, Direction, NumberedTasks, OffsetReader, Plugin, SameTasks, SourceKey, SourceTask,
 };
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
@@ -78,10 +78,6 @@ impl Plugin for RedisSink {
 
     fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(RedisSinkTask::new(SinkSettings::new(&config)?)?))
-    }
-
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        self.sink(config).map(crate::sink_task::adapt)
     }
 
     fn files(&self, config: &Config) -> Vec<String> {

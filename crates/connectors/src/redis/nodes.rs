@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Guard;
 use ottla_env::time::Instant;
 use redis::Cmd;
@@ -63,12 +63,12 @@ fn redirection(reply: &Reply, asked: &str) -> Option<Server> {
 }
 
 /// Checks the reply to `WAIT`.
-fn check_replicas(reply: Option<&Reply>, wanted: i64) -> Result<(), ClassifiedError> {
+fn check_replicas(reply: Option<&Reply>, wanted: i64) -> Result<(), DataError> {
     match reply {
         Some(Reply::Int(replicas)) if *replicas >= wanted => Ok(()),
-        Some(Reply::Int(replicas)) => Err(ClassifiedError::retriable(format!(
-            "{replicas} of {wanted} replicas are in sync (redis.wait.replicas)"
-        ))),
+        Some(Reply::Int(replicas)) => {
+            Err(DataError::retriable(format!("{replicas} of {wanted} replicas are in sync (redis.wait.replicas)")))
+        }
         other => Err(refusal(other.and_then(error).unwrap_or("the WAIT reply is not a number".into()))),
     }
 }
@@ -90,7 +90,7 @@ impl Nodes {
     }
 
     /// Finds the primaries, unless they are known.
-    pub(super) async fn learn(&mut self) -> Result<(), ClassifiedError> {
+    pub(super) async fn learn(&mut self) -> Result<(), DataError> {
         if self.is_current {
             return Ok(());
         }
@@ -115,13 +115,13 @@ impl Nodes {
             self.forget();
         }
         let message = errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-        Err(server_error(errors.iter().any(ClassifiedError::is_retriable), message))
+        Err(server_error(errors.iter().any(DataError::is_retriable), message))
     }
 
-    async fn read_slots(&mut self, server: &Server) -> Result<Vec<Server>, ClassifiedError> {
+    async fn read_slots(&mut self, server: &Server) -> Result<Vec<Server>, DataError> {
         let mut connection = open(&self.access, self.guard.as_deref(), server).await?;
         let Reply::Array(slots) = connection.run(&[b"CLUSTER", b"SLOTS"]).await? else {
-            return Err(ClassifiedError::needs_operator("the CLUSTER SLOTS reply contains no slots"));
+            return Err(DataError::needs_operator("the CLUSTER SLOTS reply contains no slots"));
         };
         let ranges: BTreeMap<u16, Server> = slots.iter().filter_map(|reply| range(reply, &server.0)).collect();
         let mut primaries: Vec<Server> = ranges.values().cloned().collect();
@@ -130,13 +130,13 @@ impl Nodes {
         let owner = |slot| Some((Slot::new(slot)?, primaries.binary_search(ranges.range(slot..).next()?.1).ok()?));
         self.slots = (0..).map_while(owner).collect();
         if primaries.is_empty() {
-            Err(ClassifiedError::retriable("the Redis Cluster has no slots yet"))
+            Err(DataError::retriable("the Redis Cluster has no slots yet"))
         } else {
             Ok(primaries)
         }
     }
 
-    async fn ask_sentinel(&mut self, sentinel: &Server, master: &str) -> Result<Server, ClassifiedError> {
+    async fn ask_sentinel(&mut self, sentinel: &Server, master: &str) -> Result<Server, DataError> {
         let mut connection = sentinels::connect(&self.access, self.guard.as_deref(), sentinel).await?;
         let sentinels::View { primary, is_failing_over, .. } =
             sentinels::view(&mut connection, sentinel, master).await?;
@@ -147,7 +147,7 @@ impl Nodes {
         let role = self.connection(&primary).await?.ask(vec![command(&[b"ROLE"])]).await?;
         match role.first().and_then(|role| role.as_sequence()?.first()) {
             Some(Reply::BulkString(role)) if role != b"master" => {
-                Err(ClassifiedError::retriable(format!("{}:{} is no longer the primary", primary.0, primary.1)))
+                Err(DataError::retriable(format!("{}:{} is no longer the primary", primary.0, primary.1)))
             }
             _ => Ok(primary),
         }
@@ -155,7 +155,7 @@ impl Nodes {
 
     /// Fails if Sentinel has replaced the primary or is replacing it. The old primary accepts writes for several more
     /// seconds, and then discards them.
-    pub(super) async fn confirm_primary(&mut self) -> Result<(), ClassifiedError> {
+    pub(super) async fn confirm_primary(&mut self) -> Result<(), DataError> {
         let used = self.primary(0)?;
         Box::pin(self.sentinels.confirm(&self.access, self.guard.as_deref(), &used)).await?;
         self.is_confirmed = true;
@@ -167,17 +167,17 @@ impl Nodes {
         self.slots.get(&slot).copied().unwrap_or_default()
     }
 
-    fn primary(&self, node: usize) -> Result<Server, ClassifiedError> {
-        self.primaries.get(node).cloned().ok_or_else(|| ClassifiedError::retriable("the node is no longer known"))
+    fn primary(&self, node: usize) -> Result<Server, DataError> {
+        self.primaries.get(node).cloned().ok_or_else(|| DataError::retriable("the node is no longer known"))
     }
 
     /// Opens a separate connection to a primary.
-    pub(super) async fn open(&mut self, node: usize) -> Result<Connection, ClassifiedError> {
+    pub(super) async fn open(&mut self, node: usize) -> Result<Connection, DataError> {
         self.learn().await?;
         Ok(open(&self.access, self.guard.as_deref(), &self.primary(node)?).await?)
     }
 
-    async fn connection(&mut self, server: &Server) -> Result<&mut Connection, ClassifiedError> {
+    async fn connection(&mut self, server: &Server) -> Result<&mut Connection, DataError> {
         // `WAIT` covers only the writes of its own connection, so the connection in use must stay open.
         if self.connections.len() >= MAX_CONNECTIONS && !self.connections.contains_key(server) {
             self.connections.clear();
@@ -204,7 +204,7 @@ impl Nodes {
         node: usize,
         commands: &[&Cmd],
         wait: Option<(i64, i64)>,
-    ) -> Result<Vec<Reply>, ClassifiedError> {
+    ) -> Result<Vec<Reply>, DataError> {
         let server = self.primary(node)?;
         let mut replies = self.send(&server, commands.iter().copied().cloned().collect(), wait).await?;
         let mut redirected: BTreeMap<Server, (Vec<Cmd>, Vec<&mut Reply>)> = BTreeMap::new();
@@ -232,7 +232,7 @@ impl Nodes {
         Ok(replies)
     }
 
-    async fn exchange(&mut self, server: &Server, commands: Vec<Cmd>) -> Result<Vec<Reply>, ClassifiedError> {
+    async fn exchange(&mut self, server: &Server, commands: Vec<Cmd>) -> Result<Vec<Reply>, DataError> {
         let replies = self.connection(server).await?.ask(commands).await;
         replies.inspect_err(|_| _ = self.connections.remove(server))
     }
@@ -243,7 +243,7 @@ impl Nodes {
         server: &Server,
         mut commands: Vec<Cmd>,
         wait: Option<(i64, i64)>,
-    ) -> Result<Vec<Reply>, ClassifiedError> {
+    ) -> Result<Vec<Reply>, DataError> {
         let Some((wanted, timeout_ms)) = wait else { return self.exchange(server, commands).await };
         let wait = redis::cmd("WAIT").arg(wanted).arg(timeout_ms).clone();
         if !self.replicated.remove(server) {
@@ -264,21 +264,21 @@ impl Nodes {
     }
 
     /// Runs a command on the node that has the key. An error of the server is returned as one.
-    pub(super) async fn run(&mut self, key: &str, words: &[&[u8]]) -> Result<Reply, ClassifiedError> {
+    pub(super) async fn run(&mut self, key: &str, words: &[&[u8]]) -> Result<Reply, DataError> {
         let reply = self.reply(key, words).await?;
         error(&reply).map_or(Ok(reply), |error| Err(self.refusal(error)))
     }
 
     /// As [`Self::run`], but returns an error of the server as a reply.
-    pub(super) async fn reply(&mut self, key: &str, words: &[&[u8]]) -> Result<Reply, ClassifiedError> {
+    pub(super) async fn reply(&mut self, key: &str, words: &[&[u8]]) -> Result<Reply, DataError> {
         self.learn().await?;
         let node = self.owner(Slot::for_key(key));
         Ok(self.ask(node, &[&command(words)], None).await?.pop().unwrap_or(Reply::Nil))
     }
 
     /// The error of a server. In a cluster, one about the place of a slot passes with [`Self::learn`].
-    pub(super) fn refusal(&self, error: String) -> ClassifiedError {
+    pub(super) fn refusal(&self, error: String) -> DataError {
         let is_moved = ["ASK ", "MOVED "].iter().any(|begin| error.starts_with(begin));
-        if self.access.is_cluster && is_moved { ClassifiedError::retriable(error) } else { refusal(error) }
+        if self.access.is_cluster && is_moved { DataError::retriable(error) } else { refusal(error) }
     }
 }

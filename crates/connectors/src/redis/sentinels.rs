@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Guard;
 use ottla_env::time::Instant;
 use redis::from_redis_value;
@@ -39,15 +39,15 @@ fn address(fields: &Fields) -> Option<Server> {
     Some((fields.get("ip")?.clone(), fields.get("port")?.parse().ok()?))
 }
 
-pub(super) fn failover(master: &str) -> ClassifiedError {
-    ClassifiedError::retriable(format!("a failover of {master} is in progress"))
+pub(super) fn failover(master: &str) -> DataError {
+    DataError::retriable(format!("a failover of {master} is in progress"))
 }
 
 pub(super) async fn connect(
     access: &Access,
     guard: Option<&dyn Guard>,
     sentinel: &Server,
-) -> Result<Connection, ClassifiedError> {
+) -> Result<Connection, DataError> {
     let access = Access { database: 0, timeout: access.timeout.min(TIMEOUT), ..access.clone() };
     // The credentials are those of the data nodes. A Sentinel gets them only if it requires a login.
     match open(&Access { password: None, ..access.clone() }, guard, sentinel).await {
@@ -56,11 +56,7 @@ pub(super) async fn connect(
     }
 }
 
-pub(super) async fn view(
-    connection: &mut Connection,
-    (host, port): &Server,
-    master: &str,
-) -> Result<View, ClassifiedError> {
+pub(super) async fn view(connection: &mut Connection, (host, port): &Server, master: &str) -> Result<View, DataError> {
     // One pipeline, so that the epoch belongs to the address.
     let commands =
         [&b"MASTER"[..], b"GET-MASTER-ADDR-BY-NAME"].map(|verb| command(&[b"SENTINEL", verb, master.as_bytes()]));
@@ -70,8 +66,7 @@ pub(super) async fn view(
     if let Some(error) = error(&reply) {
         return Err(refusal(error));
     }
-    let unknown =
-        |_| ClassifiedError::needs_operator(format!("the Sentinel at {host}:{port} has no master named {master}"));
+    let unknown = |_| DataError::needs_operator(format!("the Sentinel at {host}:{port} has no master named {master}"));
     let primary: Server = from_redis_value(reply).map_err(unknown)?;
     // After the promotion, the state describes the old primary until all replicas are reconfigured.
     let is_failing_over = state.get("flags").is_some_and(|flags| flags.contains("failover_in_progress"))
@@ -94,7 +89,7 @@ impl Sentinels {
         access: &Access,
         guard: Option<&dyn Guard>,
         primary: &Server,
-    ) -> Result<(), ClassifiedError> {
+    ) -> Result<(), DataError> {
         let Some(master) = &access.master else { return Ok(()) };
         let began = Instant::now();
         let discovers = self.connections.is_empty() || self.next_discovery.is_none_or(|at| began >= at);
@@ -150,7 +145,7 @@ impl Sentinels {
                     return Ok((view, connection));
                 }
                 let mut connection = connect(access, guard, &server).await?;
-                Ok::<_, ClassifiedError>((view(&mut connection, &server, master).await?, connection))
+                Ok::<_, DataError>((view(&mut connection, &server, master).await?, connection))
             };
             (answer.await, server)
         };
@@ -171,9 +166,9 @@ impl Sentinels {
 }
 
 /// Sentinels that have not learned of the latest failover do not count. Without epochs, all must agree.
-fn verdict(views: &[View], master: &str, primary: &Server) -> Result<(), ClassifiedError> {
+fn verdict(views: &[View], master: &str, primary: &Server) -> Result<(), DataError> {
     let latest =
-        views.iter().map(|view| view.epoch).max().ok_or_else(|| ClassifiedError::retriable("no Sentinel responds"))?;
+        views.iter().map(|view| view.epoch).max().ok_or_else(|| DataError::retriable("no Sentinel responds"))?;
     let current = || views.iter().filter(|view| view.epoch == latest);
     let agreeing = current().filter(|view| view.primary == *primary).count();
     if current().any(|view| view.is_failing_over) {
@@ -181,6 +176,6 @@ fn verdict(views: &[View], master: &str, primary: &Server) -> Result<(), Classif
     } else if agreeing == views.len() || latest.is_some() && agreeing > 0 {
         Ok(())
     } else {
-        Err(ClassifiedError::retriable("the primary has changed"))
+        Err(DataError::retriable("the primary has changed"))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 use ottla_env::backoff::Backoff;
 use ottla_env::time;
 
@@ -15,11 +15,11 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 pub(super) enum End {
     /// The worker has stopped the task.
     Closed,
-    Failed(ClassifiedError),
+    Failed(DataError),
 }
 
-impl From<ClassifiedError> for End {
-    fn from(error: ClassifiedError) -> Self {
+impl From<DataError> for End {
+    fn from(error: DataError) -> Self {
         Self::Failed(error)
     }
 }
@@ -49,7 +49,7 @@ pub(super) async fn reconnect(mut session: impl Session) -> Result<(), DataError
         let (Ok(end) | Err(end)) = session.read(&mut has_read).await;
         let error = match end {
             End::Closed => return Ok(()),
-            End::Failed(error) if !error.is_retriable() => return Err(error.into()),
+            End::Failed(error) if !error.is_retriable() => return Err(error),
             End::Failed(error) => error,
         };
         if has_read {

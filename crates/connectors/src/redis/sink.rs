@@ -11,7 +11,7 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Errant;
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
-use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 use redis::{Arg, Cmd};
@@ -71,7 +71,7 @@ impl RedisSinkTask {
             // The next connection may lead to another server.
             self.nodes.forget();
             if !error.is_retriable() || began.elapsed() > PATIENCE {
-                return Err(error.into());
+                return Err(error);
             }
             self.health.blocked(&error);
             tracing::warn!(%error, "retrying the write to Redis in {} ms", pause.delay().as_millis());
@@ -82,7 +82,7 @@ impl RedisSinkTask {
 
     /// Sends the commands of the first records that have the same server. Returns the places of those that are done,
     /// and why others are not.
-    async fn attempt(&mut self, records: &[&Placed]) -> (Vec<usize>, Option<ClassifiedError>) {
+    async fn attempt(&mut self, records: &[&Placed]) -> (Vec<usize>, Option<DataError>) {
         if let Err(error) = self.nodes.learn().await {
             return (Vec::new(), Some(error));
         }
@@ -101,7 +101,7 @@ impl RedisSinkTask {
                 None => {}
                 Some(error) if error.contains(KNOWN_TIME) => known += 1,
                 Some(error) if is_invalid_record(self.settings.target.kind, &error) => {
-                    self.errant.push(Errant { place: *place, cause: DataError(error) });
+                    self.errant.push(Errant { place: *place, cause: DataError::new(error) });
                 }
                 Some(error) => {
                     failed.insert(commands.slot);
@@ -134,7 +134,7 @@ impl RedisSinkTask {
     }
 
     /// Sends the commands of a batch to a server, and returns a reply for each.
-    async fn send(&mut self, node: usize, batch: &[&Placed]) -> Result<Vec<Reply>, ClassifiedError> {
+    async fn send(&mut self, node: usize, batch: &[&Placed]) -> Result<Vec<Reply>, DataError> {
         let (multi, exec) = (command(&[b"MULTI"]), command(&[b"EXEC"]));
         let mut commands: Vec<&Cmd> = batch.iter().flat_map(|(_, commands)| &commands.list).collect();
         if self.settings.is_transactional {
@@ -166,12 +166,12 @@ fn is_invalid_record(kind: Kind, error: &str) -> bool {
 }
 
 /// The replies to the commands between MULTI and EXEC.
-fn executed(mut replies: Vec<Reply>) -> Result<Vec<Reply>, ClassifiedError> {
+fn executed(mut replies: Vec<Reply>) -> Result<Vec<Reply>, DataError> {
     // A command that is refused before EXEC says more than EXEC itself.
     match (replies.iter().find_map(error), replies.pop()) {
         (Some(error), _) => Err(refusal(error)),
         (None, Some(Reply::Array(replies))) => Ok(replies),
-        _ => Err(ClassifiedError::retriable("the server did not execute the transaction")),
+        _ => Err(DataError::retriable("the server did not execute the transaction")),
     }
 }
 

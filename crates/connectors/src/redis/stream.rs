@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
@@ -126,7 +126,7 @@ impl Session for Reader {
 }
 
 impl Reader {
-    async fn create_group(&mut self) -> Result<(), ClassifiedError> {
+    async fn create_group(&mut self) -> Result<(), DataError> {
         let StreamSettings { stream, group, start, .. } = &self.settings;
         let words = ["XGROUP", "CREATE", stream, group, start, "MKSTREAM"].map(str::as_bytes);
         match self.nodes.reply(stream, &words).await? {
@@ -146,8 +146,8 @@ impl Reader {
         words.extend(["STREAMS", &settings.stream, after]);
         let reply =
             self.nodes.run(&self.settings.stream, &words.into_iter().map(str::as_bytes).collect::<Vec<_>>()).await?;
-        let entries = entries(reply)
-            .ok_or_else(|| ClassifiedError::needs_operator("the server's reply contains no entry list"))?;
+        let entries =
+            entries(reply).ok_or_else(|| DataError::needs_operator("the server's reply contains no entry list"))?;
         let last = entries.last().map(|entry| entry.id.clone());
         for entry in entries.into_iter().filter(|entry| !known.contains(&entry.id)) {
             self.push(entry).await?;
@@ -194,7 +194,7 @@ impl Reader {
     }
 
     /// Acknowledges the entries that are in their topic or were skipped.
-    async fn acknowledge(&mut self) -> Result<(), ClassifiedError> {
+    async fn acknowledge(&mut self) -> Result<(), DataError> {
         let settled = match self.output.settled().borrow().as_ref().and_then(|position| position.get(OFFSET)) {
             Some(Json::String(id)) if *id != self.acknowledged => id.clone(),
             _ => return Ok(()),

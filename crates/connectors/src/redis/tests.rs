@@ -32,7 +32,7 @@ fn record(key: Data, value: Data) -> Record {
 fn words(properties: &[(&str, &str)], record: &Record) -> Result<String, String> {
     let settings = SinkSettings::new(&config(&[&[("redis.uri", "redis://r")], properties].concat())).unwrap();
     let json = JsonConverter::new(&config(&[("schemas.enable", "false")])).unwrap();
-    let Some(commands) = commands(&settings.target, &json, record).map_err(|error| error.0)? else {
+    let Some(commands) = commands(&settings.target, &json, record).map_err(|error| error.message)? else {
         return Ok(String::new());
     };
     let text = String::from_utf8(commands.list.iter().flat_map(redis::Cmd::get_packed_command).collect()).unwrap();

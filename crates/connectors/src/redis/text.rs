@@ -1,6 +1,6 @@
 //! Redis stores bytes, and the records of its sources have strings. Data that is not UTF-8 is skipped or refused.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::connection::Reply;
 use crate::warnings;
@@ -21,12 +21,12 @@ pub(super) fn log_binary(item: &str) {
 }
 
 /// Fails for a stream entry that is not UTF-8. With `errors.tolerance=all` it logs that the caller skips it.
-pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), ClassifiedError> {
+pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), DataError> {
     if is_tolerant {
         log_binary(item);
         return Ok(());
     }
-    Err(ClassifiedError::needs_operator(format!(
+    Err(DataError::needs_operator(format!(
         "{item} has data that is not valid UTF-8, which a record cannot hold. With errors.tolerance=all it is skipped, \
          and is lost to the topic"
     )))

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::time::Instant;
 
 use super::abandoned::text;
@@ -27,7 +27,7 @@ impl Trimming {
         Self { check_at: Some(Instant::now()), reported: None }
     }
 
-    pub(super) async fn check(&mut self, nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), ClassifiedError> {
+    pub(super) async fn check(&mut self, nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), DataError> {
         if self.check_at.is_none_or(|at| Instant::now() < at) {
             return Ok(());
         }

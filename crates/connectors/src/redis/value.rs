@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_env::time;
 
@@ -53,7 +53,7 @@ fn pairs(elements: &[Reply]) -> impl Iterator<Item = (String, String)> {
 
 /// Fails with the first error that says nothing about a key, as that of a server that starts. A key that has another
 /// type by now is read again.
-fn check(replies: &[Reply]) -> Result<(), ClassifiedError> {
+fn check(replies: &[Reply]) -> Result<(), DataError> {
     let error = replies.iter().filter_map(error).find(|error| !error.starts_with("WRONGTYPE"));
     error.map_or(Ok(()), |error| Err(refusal(error)))
 }
@@ -94,11 +94,7 @@ impl Values {
     }
 
     /// Reads keys, and makes a record of each. One that is gone has no value.
-    pub(super) async fn records(
-        &self,
-        connection: &mut Connection,
-        keys: &[Key],
-    ) -> Result<Vec<Record>, ClassifiedError> {
+    pub(super) async fn records(&self, connection: &mut Connection, keys: &[Key]) -> Result<Vec<Record>, DataError> {
         let commands = keys.iter().flat_map(|key| [command(&[b"PTTL", key]), command(&[b"TYPE", key])]).collect();
         let heads = connection.ask(commands).await?;
         check(&heads)?;

@@ -81,7 +81,7 @@ fn plain<'d>(what: &str, data: &'d Data) -> Result<&'d [u8], DataError> {
     match &data.value {
         Value::String(text) => Ok(text.as_bytes()),
         Value::Bytes(bytes) => Ok(bytes),
-        other => Err(DataError(format!(
+        other => Err(DataError::new(format!(
             "the record's {what} is of type {}, but Redis requires strings: use StringConverter or ByteArrayConverter to pass it through unchanged",
             other.type_name()
         ))),

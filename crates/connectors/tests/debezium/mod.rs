@@ -28,8 +28,8 @@ mod signals;
 mod stream;
 pub(crate) mod warnings;
 
-use ottla_connect::runtime::{Mode, Worker};
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::{Mode, Worker};
 
 use crate::support::{Node, config};
 use crate::systems::mysql::Mysql;

@@ -1,7 +1,7 @@
 //! Changes of tables in PostgreSQL become records.
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::Mode;
 use serde_json::{Value, json};
 
 use crate::support::{Node, config, eventually, with_node};

@@ -172,7 +172,7 @@ impl Stream {
     /// Asserts that the task fails with these phrases, also after a restart.
     pub(super) async fn fails(&mut self, phrases: &[&str]) {
         for _ in 0..2 {
-            let error = self.poll(usize::MAX).await.unwrap_err().0;
+            let error = self.poll(usize::MAX).await.unwrap_err().message;
             assert!(phrases.iter().all(|phrase| error.contains(phrase)), "{phrases:?}: {error}");
             self.stop().await;
         }

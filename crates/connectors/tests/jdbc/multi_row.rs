@@ -21,7 +21,7 @@ fn rows(table: &str, ids: Range<i64>, value: i64) -> Vec<SinkRecord> {
 async fn rejected(target: &Target<'_>, own: &[(&str, &str)], records: Vec<SinkRecord>, cause: &str) -> Vec<usize> {
     let errant = target.sink(own).put(batch(records)).await.unwrap().rejected;
     for errant in &errant {
-        assert!(errant.cause.0.contains(cause), "{}", errant.cause.0);
+        assert!(errant.cause.message.contains(cause), "{}", errant.cause.message);
     }
     places(&errant)
 }

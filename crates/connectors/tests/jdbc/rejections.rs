@@ -180,7 +180,7 @@ async fn skips_a_value_above_the_packet_limit(target: &Target<'_>) {
     let records =
         [1, 2 << 20, 1].into_iter().zip(1..).map(|(size, id)| row("large", id, "string", json!("x".repeat(size))));
     let errant = sink.put(batch(records)).await.unwrap().rejected;
-    assert!(errant[0].cause.0.contains("max_allowed_packet"));
+    assert!(errant[0].cause.message.contains("max_allowed_packet"));
     target.has(2, "large");
     (target.run)("SET GLOBAL max_allowed_packet = DEFAULT");
 }

@@ -74,7 +74,7 @@ pub(crate) fn start(plugin: &dyn Plugin, properties: &[(&str, &str)]) -> Box<dyn
 /// Fails with the cause if a record is rejected.
 pub(crate) async fn put(task: &mut Box<dyn Sink>, records: Vec<SinkRecord>) -> Result<(), String> {
     let mut progress = task.put(batch(records)).await.map_err(|error| error.to_string())?;
-    progress.rejected.pop().map_or(Ok(()), |errant| Err(errant.cause.0))
+    progress.rejected.pop().map_or(Ok(()), |errant| Err(errant.cause.message))
 }
 
 #[track_caller]

@@ -1,7 +1,7 @@
 //! What the tests of sink connectors share: records in bulk, and a worker that is operated through its REST API.
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use ottla_connect::runtime::{Mode, Worker};
+use ottla_connect_worker::runtime::{Mode, Worker};
 use serde_json::{Value, json};
 
 use crate::support::{Answer, Node, ask, config, eventually, get, is_in_state, send};

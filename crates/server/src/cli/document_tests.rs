@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Command, CommandFactory as _};
-use ottla_connect::runtime::WorkerConfig;
+use ottla_connect_worker::runtime::WorkerConfig;
 use ottla_metadata::config::Settings;
 use ottla_rest_proxy::RestConfig;
 use ottla_schema_registry::RegistryConfig;

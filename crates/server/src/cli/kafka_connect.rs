@@ -7,8 +7,8 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ottla_config::Settings;
 use ottla_config::settings::Origin;
-use ottla_connect::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, read_connector, start};
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, read_connector, start};
 use ottla_env::fs;
 use ottla_tools::client_file;
 

@@ -9,7 +9,7 @@ use std::pin::Pin;
 
 use anyhow::{Context as _, bail, ensure};
 use ottla_client::config::providers::{is_below, set_all};
-use ottla_connect::runtime::{EmbeddedWorker, WorkerConfig};
+use ottla_connect_worker::runtime::{EmbeddedWorker, WorkerConfig};
 use ottla_http::{HttpConfig, OnDemand};
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::listeners::SecurityProtocol;

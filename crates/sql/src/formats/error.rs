@@ -31,7 +31,7 @@ impl FormatError {
 
 /// Converters name the cause only. Their callers say what was converted.
 impl From<DataError> for FormatError {
-    fn from(DataError(cause): DataError) -> Self {
+    fn from(DataError { message: cause, .. }: DataError) -> Self {
         Self::Registry(cause)
     }
 }

@@ -45,7 +45,8 @@ impl Format {
             Some(id) => task::wait(request(registry.schema(id))).map(|stored| stored.map(|stored| (id, stored))),
             None => task::wait(request(registry.latest(&part.subject(topic)))),
         };
-        let (schema_id, stored) = found.map_err(|error| source.failed(&error.0))?.ok_or_else(|| source.missing())?;
+        let (schema_id, stored) =
+            found.map_err(|error| source.failed(&error.message))?.ok_or_else(|| source.missing())?;
         if stored.0 != language.schema_type() {
             return Err(source.has_other_format(language.schema_type(), stored.0));
         }

@@ -41,7 +41,8 @@ impl Layout {
         let refused = |cause: &str| FormatError::Registry(format!("Schema registration failed: {cause}"));
         let subject = self.part.subject(topic);
         if let Some(id) = self.format.schema_id() {
-            let registered = task::wait(registry.register_again(&subject, id)).map_err(|error| refused(&error.0))?;
+            let registered =
+                task::wait(registry.register_again(&subject, id)).map_err(|error| refused(&error.message))?;
             if registered != id {
                 return Err(FormatError::Registry(format!(
                     "The statement specifies schema {id} for topic {topic}, but subject {subject} has that schema \
@@ -55,6 +56,6 @@ impl Layout {
             return Ok(Some(id));
         }
         let id = task::wait(registry.id_of(&subject, schema.schema_type(), &schema.canonical(), true));
-        id.map(Some).map_err(|error| refused(&error.0))
+        id.map(Some).map_err(|error| refused(&error.message))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_client::producer::partition_of_key;
-use ottla_env::error_class::ClassifiedError;
+use ottla_env::error_class::DataError;
 use ottla_streams::batch::{BatchContext, BatchProcessor, BatchStage};
 use ottla_streams::store::ByteEntries;
 use ottla_streams::{BoxError, InputRecord, Topology};
@@ -223,7 +223,7 @@ impl ViewTask {
     fn read_source(&mut self, record: &InputRecord) -> Result<Option<i64>> {
         let (Reads::Source { inputs, has_time }, view) = (&self.reads, &*self.view) else { return Ok(None) };
         for index in &inputs[self.readers.len()..] {
-            self.readers.push(view.inputs[*index].settings.reader().map_err(ClassifiedError::retriable)?);
+            self.readers.push(view.inputs[*index].settings.reader().map_err(DataError::retriable)?);
         }
         let InputRecord { partition, offset, timestamp_ms, .. } = *record;
         let (key, value, headers) = (record.key.as_deref(), record.value.as_deref(), &record.headers[..]);
@@ -242,9 +242,9 @@ impl ViewTask {
                     self.rows.push((*index, input.fields.iter().map(field).collect()));
                     time_ms = if let Read::Row { time_ms } = read { Some(time_ms) } else { None };
                 }
-                Err(ReadError::Registry(cause)) => return Err(ClassifiedError::retriable(cause).into()),
+                Err(ReadError::Registry(cause)) => return Err(DataError::retriable(cause).into()),
                 Err(ReadError::RowTime(cause)) if view.fails_on_row_time => {
-                    return Err(ClassifiedError::needs_operator(cause).into());
+                    return Err(DataError::needs_operator(cause).into());
                 }
                 Err(ReadError::RowTime(cause)) => skip(&cause),
                 Err(ReadError::Invalid(cause)) => {
@@ -253,7 +253,7 @@ impl ViewTask {
                 }
                 Err(ReadError::Mismatch(cause)) => {
                     let remedy = "The columns were inferred from a sample. Declare them with CREATE STREAM, and create the view again";
-                    return Err(ClassifiedError::needs_operator(format!("{cause}. {remedy}")).into());
+                    return Err(DataError::needs_operator(format!("{cause}. {remedy}")).into());
                 }
             }
             times.extend((*has_time && !input.is_table).then_some(time_ms));
@@ -265,7 +265,7 @@ impl ViewTask {
         self.is_skipped = self.rows.len() < inputs.len();
         match invalid.filter(|_| self.rows.is_empty()) {
             // The deserialization exception handler decides whether the view continues.
-            Some(cause) => Err(ClassifiedError::invalid_record(cause).into()),
+            Some(cause) => Err(DataError::invalid_record(cause).into()),
             None => Ok(times.first().copied().flatten()),
         }
     }

@@ -145,7 +145,7 @@ fn engine(mut config: SqlConfig, budget: Arc<Budget>) -> io::Result<(Engine, Kee
     let is_factor_explicit = config.properties.remove(config::REPLICAS).is_some() && config.queries_file.is_none();
     let functions = Registry::standard().map_err(io::Error::other)?.with_time_zone(config.time_zone.clone());
     let functions = Arc::new(functions);
-    let registry = crate::registry::client(&config.properties).map_err(|error| io::Error::other(error.0))?;
+    let registry = crate::registry::client(&config.properties).map_err(|error| io::Error::other(error.message))?;
     let configs = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
     let min_isr = config.internal_min_isr.map(|least| ("min.insync.replicas".to_owned(), least.to_string()));
     let topic = TopicOptions {

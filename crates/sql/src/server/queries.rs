@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect_api::SchemaStore;
-use ottla_env::error_class::ClassifiedError;
+use ottla_env::error_class::DataError;
 use ottla_env::{fs, task, time};
 use ottla_registry_client::Registry as RegistryClient;
 use ottla_streams::runtime::{
@@ -121,7 +121,7 @@ impl Queries {
     pub(super) fn handlers(&self, config: &StreamsConfig) -> Handlers {
         let skips = config.skips_failing_records;
         self.handlers.clone().on_processing_exception(move |_, cause| {
-            let may_skip = cause.downcast_ref().is_some_and(ClassifiedError::is_invalid_record);
+            let may_skip = cause.downcast_ref().is_some_and(DataError::is_invalid_record);
             if skips && may_skip { HandlerResponse::resume() } else { HandlerResponse::fail() }
         })
     }

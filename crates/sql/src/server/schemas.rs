@@ -42,7 +42,7 @@ impl Prefetch {
         let fetch = task::spawn("schemas", async move {
             let _in_progress = in_progress;
             for id in ids {
-                registry.schema(id).await.map_err(|error| error.0)?;
+                registry.schema(id).await.map_err(|error| error.message)?;
             }
             Ok::<_, String>(())
         });
@@ -67,7 +67,7 @@ impl Engine {
         if let Some((user, url)) = actor.name().zip(properties.get_mut(REGISTRY)) {
             *url = url_for_member(url, user, actor.groups());
         }
-        schema_registry(&properties).map_err(|error| Fault::server(error.0))
+        schema_registry(&properties).map_err(|error| Fault::server(error.message))
     }
 
     /// Adds the columns that the schema registry has for a new source.
@@ -102,7 +102,7 @@ impl Engine {
                 schemas
                     .check_rules(SchemaKey::in_subject(id, &format!("{}-{side}", sink.topic.name)))
                     .await
-                    .map_err(|error| Fault::statement(error.error.0))?;
+                    .map_err(|error| Fault::statement(error.error.message))?;
             }
         }
         Ok(())
@@ -123,7 +123,7 @@ impl Engine {
                 access::check(&actor, Operation::Write, [new.topic.as_str()])?;
                 if let Some(id) = new.register(&*schemas)?.filter(|_| !new.keeps_existing) {
                     let key = SchemaKey::in_subject(id, &new.layout.part.subject(&new.topic));
-                    task::wait(schemas.check_rules(key)).map_err(|error| Fault::statement(error.error.0))?;
+                    task::wait(schemas.check_rules(key)).map_err(|error| Fault::statement(error.error.message))?;
                 }
             }
             Ok::<_, Fault>(())

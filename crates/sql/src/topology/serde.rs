@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_connect_api::framing::Side;
-use ottla_env::error_class::ClassifiedError;
+use ottla_env::error_class::DataError;
 use ottla_streams::{BoxError, Header, Serde};
 
 use super::log::{Logger, Outcome};
@@ -43,7 +43,7 @@ impl Serde<Row> for LoggedSerde {
             Err(error) if error.is_registry_failure() => Err(error.into()),
             Err(error) => {
                 self.logger.serialization(topic, row, &error.to_string());
-                Err(ClassifiedError::invalid_record(error).into())
+                Err(DataError::invalid_record(error).into())
             }
         }
     }

@@ -56,11 +56,11 @@ impl SchemaStore for Registry {
     ) -> Work<'a, Result<i32, DataError>> {
         let schema = (schema_type, text.to_owned(), Vec::<Import>::new());
         let id = if may_register {
-            self.register(subject, schema, None).map_err(DataError)
+            self.register(subject, schema, None).map_err(DataError::new)
         } else {
             self.latest(subject)
                 .map(|(id, _)| id)
-                .ok_or_else(|| DataError(format!("The registry has no subject '{subject}'.")))
+                .ok_or_else(|| DataError::new(format!("The registry has no subject '{subject}'.")))
         };
         Box::pin(std::future::ready(id))
     }
@@ -74,8 +74,8 @@ impl SchemaStore for Registry {
     }
 
     fn register_again<'a>(&'a self, subject: &'a str, id: i32) -> Work<'a, Result<i32, DataError>> {
-        let schema = self.by_id(id).ok_or_else(|| DataError(format!("The registry has no schema with id {id}")));
-        let id = schema.and_then(|schema| self.register(subject, schema, Some(id)).map_err(DataError));
+        let schema = self.by_id(id).ok_or_else(|| DataError::new(format!("The registry has no schema with id {id}")));
+        let id = schema.and_then(|schema| self.register(subject, schema, Some(id)).map_err(DataError::new));
         Box::pin(std::future::ready(id))
     }
 }

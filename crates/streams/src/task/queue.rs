@@ -132,7 +132,7 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use bytes::Bytes;
-    use ottla_env::error_class::ClassifiedError;
+    use ottla_env::error_class::DataError;
 
     use super::*;
     use crate::serde::{Serde, StringSerde};
@@ -161,11 +161,11 @@ mod tests {
 
     impl Serde<String> for Classified {
         fn serialize(&self, _: &str, _: &mut Vec<Header>, _: &String) -> Result<Option<Bytes>, BoxError> {
-            Err(ClassifiedError::new(self.0, "cause").into())
+            Err(DataError::with_class(self.0, "cause").into())
         }
 
         fn deserialize(&self, _: &str, _: &[Header], _: &[u8]) -> Result<Option<String>, BoxError> {
-            Err(ClassifiedError::new(self.0, "cause").into())
+            Err(DataError::with_class(self.0, "cause").into())
         }
     }
 

@@ -148,7 +148,7 @@ impl Reading<'_> {
             }
             matched += usize::from(node.is_some());
             let value = self.value(Some(&field.schema), node);
-            values.push(value.map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?);
+            values.push(value.map_err(|error| error.context(&field.name))?);
         }
         let has_unmatched = self.registered.is_some()
             && matched < members.len()

@@ -99,7 +99,7 @@ impl ValueWriter {
                         self.dialect.warning().null_in(field);
                     }
                     self.with_keys(out, (Some(&field.schema), inner), value, depth + 1)
-                        .map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
+                        .map_err(|error| error.context(&field.name))?;
                 }
                 out.push_str(if out.len() == start { "{}" } else { "}" });
                 Ok(())

@@ -30,7 +30,7 @@ use super::{Role, memory};
 use crate::config::Config;
 use crate::data::Data;
 use crate::framing::{Headers, SchemaId, SchemaKey, Side, is_avro_value, verified_schema};
-use crate::{ClassifiedError, Converter, DataError, SchemaStore, StoreError, StoreErrorKind, StoredSchema, Work, data};
+use crate::{Converter, DataError, SchemaStore, StoreError, StoreErrorKind, StoredSchema, Work, data};
 
 /// The first byte of data with a schema id.
 const MAGIC: u8 = 0;
@@ -45,30 +45,22 @@ fn cache<K: Eq + std::hash::Hash, V: Clone>(config: &Config) -> Result<Cache<K, 
 
 /// The part of a registry converter that depends on the schema type.
 trait Format: Debug + Send + Sync {
-    fn write(&self, topic: &str, data: &Data) -> impl Future<Output = Result<Option<Vec<u8>>, ClassifiedError>> + Send;
+    fn write(&self, topic: &str, data: &Data) -> impl Future<Output = Result<Option<Vec<u8>>, DataError>> + Send;
     fn read(
         &self,
         topic: &str,
         headers: &Headers,
         bytes: &[u8],
-    ) -> impl Future<Output = Result<Data, ClassifiedError>> + Send;
+    ) -> impl Future<Output = Result<Data, DataError>> + Send;
 }
 
 impl<F: Format> Converter for F {
     fn to_bytes<'a>(&'a self, topic: &'a str, data: &'a Data) -> Work<'a, Result<Option<Vec<u8>>, DataError>> {
-        Box::pin(async move { Ok(self.write(topic, data).await?) })
-    }
-
-    fn to_bytes_classified<'a>(
-        &'a self,
-        topic: &'a str,
-        data: &'a Data,
-    ) -> Work<'a, Result<Option<Vec<u8>>, ClassifiedError>> {
         Box::pin(self.write(topic, data))
     }
 
     fn to_data<'a>(&'a self, topic: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>> {
-        Box::pin(async move { Ok(self.to_data_with_headers(topic, &[], bytes).await?) })
+        self.to_data_with_headers(topic, &[], bytes)
     }
 
     fn to_data_with_headers<'a>(
@@ -76,7 +68,7 @@ impl<F: Format> Converter for F {
         topic: &'a str,
         headers: &'a Headers,
         bytes: Option<&'a [u8]>,
-    ) -> Work<'a, Result<Data, ClassifiedError>> {
+    ) -> Work<'a, Result<Data, DataError>> {
         Box::pin(async move {
             match bytes {
                 Some(bytes) => self.read(topic, headers, bytes).await,
@@ -168,23 +160,30 @@ impl Registry {
         topic: &str,
         record: Option<&str>,
         schema: Schema,
-    ) -> Result<(i32, Schema), ClassifiedError> {
+    ) -> Result<(i32, Schema), DataError> {
         let subject = self.subject(topic, record).map_err(unusable)?;
         let (id, schema) = self.choose(subject.clone(), schema).await?;
         self.store.check_rules(SchemaKey::in_subject(id, &subject)).await?;
         Ok((id, schema))
     }
 
-    async fn choose(&self, subject: String, schema: Schema) -> Result<(i32, Schema), ClassifiedError> {
+    async fn choose(&self, subject: String, schema: Schema) -> Result<(i32, Schema), DataError> {
         if !self.may_register
             && let Some((id, is_strict)) = self.schema_id
         {
-            let stored =
-                self.store.schema_of_record(SchemaKey::in_subject(id, &subject)).await?.ok_or_else(|| missing(&id))?;
+            let stored = self
+                .store
+                .schema_of_record(SchemaKey::in_subject(id, &subject))
+                .await?
+                .ok_or_else(|| DataError::needs_operator(missing(&id)))?;
             return Ok((id, registered(stored, is_strict.then_some(&schema), &id)?));
         }
         if self.uses_latest && !self.may_register {
-            let (id, latest) = self.store.resolve_latest(&subject).await?.ok_or_else(|| missing(&subject))?;
+            let (id, latest) = self
+                .store
+                .resolve_latest(&subject)
+                .await?
+                .ok_or_else(|| DataError::needs_operator(missing(&subject)))?;
             return Ok((id, registered(latest, self.is_strict.then_some(&schema), &subject)?));
         }
         let text = if self.normalizes { schema.normalized() } else { schema.canonical() };
@@ -198,8 +197,10 @@ impl Registry {
             StoreErrorKind::Incompatible if self.target.is_none() => {
                 unusable(with_remedy(failure, &key.0, schema.schema_type()))
             }
-            StoreErrorKind::Incompatible => with_remedy(failure, &key.0, schema.schema_type()).into(),
-            _ => ClassifiedError::from(failure),
+            StoreErrorKind::Incompatible => {
+                DataError::needs_operator(with_remedy(failure, &key.0, schema.schema_type()))
+            }
+            _ => DataError::from(failure),
         })?;
         let bytes = key.0.len() + key.1.len();
         self.ids.try_put(key, id, bytes);
@@ -212,7 +213,7 @@ impl Registry {
         topic: &str,
         headers: &'r Headers,
         bytes: &'r [u8],
-    ) -> Result<(SchemaKey, Cow<'r, [u8]>), ClassifiedError> {
+    ) -> Result<(SchemaKey, Cow<'r, [u8]>), DataError> {
         let side = if self.role == Role::Key { Side::Key } else { Side::Value };
         let key = |id| SchemaKey::new(id, topic, side);
         let found = verified_schema(side, bytes, headers, |id| self.describes(key(id), bytes)).await?;
@@ -234,8 +235,8 @@ impl Registry {
     }
 
     /// The renamed fields of a topic's subject. They are loaded again for a writer schema that they do not include.
-    async fn renames(&self, topic: &str, writer: SchemaId) -> Result<Arc<Renames>, ClassifiedError> {
-        let subject = self.subject(topic, None)?;
+    async fn renames(&self, topic: &str, writer: SchemaId) -> Result<Arc<Renames>, DataError> {
+        let subject = self.subject(topic, None).map_err(DataError::needs_operator)?;
         let known = self.renames.get(&subject);
         if let Some(known) = known.filter(|known| known.ids.iter().any(|id| SchemaId::Id(*id) == writer)) {
             return Ok(known);
@@ -247,7 +248,7 @@ impl Registry {
             match parse_stored(*schema_type, text, imports) {
                 Ok(schema) if renames.memory_bytes < CACHE_BYTES => renames.add(&schema),
                 Ok(_) => versions.omission = Some("the versions are too large".to_owned()),
-                Err(DataError(cause)) => versions.omission = Some(cause),
+                Err(DataError { message: cause, .. }) => versions.omission = Some(cause),
             }
         }
         if let Some(cause) = versions.omission {
@@ -260,7 +261,7 @@ impl Registry {
     }
 
     /// The schema with an id.
-    pub(super) async fn reader(&self, key: &SchemaKey, expected: SchemaType) -> Result<Schema, ClassifiedError> {
+    pub(super) async fn reader(&self, key: &SchemaKey, expected: SchemaType) -> Result<Schema, DataError> {
         let (id, stored) = (key.id, self.store.schema_of_record(key.clone()).await?);
         let (schema_type, text, imports) = stored.ok_or_else(|| unusable(missing(&id)))?;
         if schema_type != expected {
@@ -318,7 +319,7 @@ fn with_remedy(failure: StoreError, subject: &str, schema_type: SchemaType) -> D
         }
         SchemaType::Protobuf => "",
     };
-    DataError(format!(
+    DataError::new(format!(
         "the record's schema is incompatible with subject {subject}{hint}; set its compatibility level to one that \
          allows the change, or to NONE, and restart the task: {cause}"
     ))
@@ -329,9 +330,9 @@ fn missing(name: &dyn Display) -> DataError {
 }
 
 /// A schema of the registry. It must be able to read data of `writer`. `name` is its id or its subject.
-fn registered(stored: StoredSchema, writer: Option<&Schema>, name: &dyn Display) -> Result<Schema, ClassifiedError> {
+fn registered(stored: StoredSchema, writer: Option<&Schema>, name: &dyn Display) -> Result<Schema, DataError> {
     let (schema_type, text, imports) = stored;
-    let schema = parse_stored(schema_type, &text, &imports)?;
+    let schema = parse_stored(schema_type, &text, &imports).map_err(DataError::needs_operator)?;
     match writer.is_some_and(|writer| !schema.incompatibilities(writer).is_empty()) {
         true => Err(unusable(format!("the registered schema {name} cannot read the data"))),
         false => Ok(schema),
@@ -339,8 +340,8 @@ fn registered(stored: StoredSchema, writer: Option<&Schema>, name: &dyn Display)
 }
 
 /// The error for a record whose own data or schema cannot be converted.
-pub(super) fn unusable(cause: impl Display) -> ClassifiedError {
-    ClassifiedError::invalid_record(cause)
+pub(super) fn unusable(cause: impl Display) -> DataError {
+    DataError::invalid_record(cause)
 }
 
 pub(super) fn invalid(error: impl Display) -> DataError {
@@ -374,7 +375,7 @@ mod tests {
         let error = DataError::new("with status 409");
         assert_eq!(with_remedy(error.clone().into(), "t-value", SchemaType::Json), error);
         let failure = StoreError { kind: StoreErrorKind::Incompatible, error };
-        let DataError(message) = with_remedy(failure, "t-value", SchemaType::Json);
+        let message = with_remedy(failure, "t-value", SchemaType::Json).message;
         assert!(message.contains("only FORWARD compatible, and removing one only BACKWARD"), "{message}");
     }
 }

@@ -67,7 +67,7 @@ pub(crate) async fn run(context: Arc<Context>, unit: Unit, spec: Spec, mut wishe
         }
         let restarts = match error {
             TaskError::LeaseExpired => Some(Restarts::AFTER_LEASE_EXPIRY),
-            TaskError::Failed(error) => Restarts::new(&spec.connector).ok().filter(|_| error.is_retriable()),
+            TaskError::Failed(error) => Restarts::new(&spec.connector).ok().filter(|_| error.allows_restart()),
         };
         let wait = context.failures.add(&unit, &trace, began.elapsed(), restarts);
         diagnostics::publish(&context, &unit, &secrets, None);

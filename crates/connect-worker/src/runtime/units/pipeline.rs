@@ -9,7 +9,7 @@ use ottla_connect_api::converters::Role;
 use ottla_connect_api::data::{Data, Header, Record, Value};
 use ottla_connect_api::framing::{Headers, Side, schema_in};
 use ottla_connect_api::transforms::Chain;
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::{DataError, ErrorClass};
 
 use super::errors::{Failure, Stage};
 use crate::runtime::context::Context;
@@ -71,28 +71,32 @@ impl Named {
         Ok(Self { made: converters::make(&context.config, connector, role)?, stage })
     }
 
-    fn failure(&self, error: ClassifiedError) -> Failure {
-        Failure { stage: self.stage, class: self.made.class.name.to_owned(), error }
+    fn failure(&self, error: DataError) -> Failure {
+        Failure {
+            stage: self.stage,
+            class: self.made.class.name.to_owned(),
+            error: error.or_class(ErrorClass::InvalidRecord),
+        }
     }
 
     async fn to_bytes(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, Failure> {
         let bytes = match self.made.converter.bytes_now(data) {
-            Some(bytes) => bytes.map_err(ClassifiedError::invalid_record),
-            None => self.made.converter.to_bytes_classified(topic, data).await,
+            Some(bytes) => bytes,
+            None => self.made.converter.to_bytes(topic, data).await,
         };
         bytes.map_err(|cause| self.failure(cause))
     }
 
     async fn to_data(&self, topic: &str, headers: &Headers, bytes: Option<&[u8]>) -> Result<Data, Failure> {
         let converted = match self.made.converter.data_now(bytes) {
-            Some(data) => data.map_err(ClassifiedError::invalid_record),
+            Some(data) => data,
             None => self.made.converter.to_data_with_headers(topic, headers, bytes).await,
         };
         converted.map_err(|cause| self.failure(self.with_schema_hint(cause, headers, bytes.unwrap_or_default())))
     }
 
     /// Names the right converters if one without a schema registry has failed on data with a schema ID.
-    fn with_schema_hint(&self, cause: ClassifiedError, headers: &Headers, bytes: &[u8]) -> ClassifiedError {
+    fn with_schema_hint(&self, cause: DataError, headers: &Headers, bytes: &[u8]) -> DataError {
         let (side, name) = match self.stage {
             Stage::KeyConverter => (Side::Key, "key"),
             Stage::ValueConverter => (Side::Value, "value"),
@@ -101,7 +105,7 @@ impl Named {
         if self.made.class.uses_registry || schema_in(side, bytes, headers).is_none() {
             return cause;
         }
-        ClassifiedError::new(
+        DataError::with_class(
             cause.class,
             format!(
                 "{cause}. The {name} appears to have a schema ID: set {name}.converter to \
@@ -143,10 +147,10 @@ impl Pipeline {
     /// `None` if a transformation drops the record.
     #[inline]
     pub(super) fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {
-        let failure = |cause| Failure {
+        let failure = |cause: DataError| Failure {
             stage: Stage::Transformation,
             class: "transforms".to_owned(),
-            error: ClassifiedError::invalid_record(cause),
+            error: cause.or_class(ErrorClass::InvalidRecord),
         };
         self.transformations.apply(record, offset).map_err(failure)
     }

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use ottla_client::consumer::Rebalance;
 use ottla_client::{Cluster, Consumer, ConsumerRecord, ErrorCode, OffsetAndMetadata, TopicPartition};
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Guard, Offsets as TaskOffsets, Plugin};
 use ottla_connect_api::sink::{Progress, Sink as Task, SinkBatch, SinkContext};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time::{self, Instant};
 use ottla_env::watch;
 use ottla_pattern::Budget;
@@ -210,7 +210,8 @@ fn subscribe(consumer: &mut Consumer, connector: &Config) -> Result<(), DataErro
     if !topics.is_empty() {
         return consumer.subscribe(topics.iter().map(String::as_str)).map_err(failed);
     }
-    let regex = Pattern::whole(&connector.string(&TOPICS_REGEX)?, &mut Budget::of_property())?;
+    let regex =
+        Pattern::whole(&connector.string(&TOPICS_REGEX)?, &mut Budget::of_property()).map_err(DataError::new)?;
     consumer.subscribe_try_matching(move |topic| Ok(regex.is_match(topic)?)).map_err(failed)
 }
 
@@ -432,7 +433,7 @@ impl Sink<'_> {
             let failure = Failure {
                 stage: Stage::TaskPut,
                 class: self.class.to_owned(),
-                error: ClassifiedError::invalid_record(cause),
+                error: DataError::invalid_record(cause),
             };
             let Some(record) = self.unjudged.get(place) else {
                 if self.errors.discards() {

@@ -15,7 +15,7 @@ use ottla_connect_api::connector::{Guard, Plugin, SourceKey, SourceTask, offset_
 use ottla_connect_api::data::Record;
 use ottla_connect_api::position::{CompactRecord, SourcePosition};
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{ClassifiedError, DataError, ErrorClass};
+use ottla_connect_api::{DataError, ErrorClass};
 use ottla_env::time::{self, Instant};
 use ottla_env::watch;
 use tokio::task::coop::unconstrained;
@@ -446,7 +446,7 @@ fn newest(sent: &[Sent]) -> Vec<(SourceKey, SourceKey)> {
 }
 
 fn failure(class: &str, error: &ottla_client::Error) -> Failure {
-    let error = ClassifiedError::new(class_of(error), transactions::failed(error.clone()));
+    let error = DataError::with_class(class_of(error), transactions::failed(error.clone()));
     Failure { stage: Stage::KafkaProduce, class: class.to_owned(), error }
 }
 

@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use ottla_client::{Error, ErrorCode};
 use ottla_connect_api::config::InvalidConfig;
 use ottla_connect_api::sink::SinkError;
-use ottla_connect_api::{ClassifiedError, DataError, ErrorClass};
+use ottla_connect_api::{DataError, ErrorClass};
 
 use crate::runtime::lease::Expired;
 
@@ -16,14 +16,14 @@ const EXPIRED: &str = "the task stopped writing because its group session expire
 /// Why a connector or task has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum TaskError {
-    /// The worker restarts the unit only if the error is retriable.
+    /// The worker restarts the unit only if the error [allows it](DataError::allows_restart).
     #[error(transparent)]
-    Failed(#[from] ClassifiedError),
+    Failed(#[from] DataError),
     #[error("{EXPIRED}")]
     LeaseExpired,
 }
 
-/// Turns a panic of a connector into a retriable failure.
+/// Turns a panic of a connector into a failure that allows a restart.
 pub(super) fn catch_panic(
     work: impl Future<Output = Result<(), TaskError>>,
 ) -> impl Future<Output = Result<(), TaskError>> {
@@ -42,7 +42,7 @@ impl From<Expired> for TaskError {
 
 impl TaskError {
     pub(super) fn new(cause: DataError, is_retriable: bool) -> Self {
-        if is_retriable { cause.into() } else { Self::needs_operator(cause) }
+        if is_retriable { DataError::retriable(cause).into() } else { Self::needs_operator(cause) }
     }
 
     pub(super) fn is_lease_expiry(&self) -> bool {
@@ -50,14 +50,7 @@ impl TaskError {
     }
 
     pub(super) fn needs_operator(cause: impl std::fmt::Display) -> Self {
-        ClassifiedError::needs_operator(cause).into()
-    }
-}
-
-/// The systems at both ends may come back.
-impl From<DataError> for TaskError {
-    fn from(cause: DataError) -> Self {
-        ClassifiedError::retriable(cause).into()
+        DataError::needs_operator(cause).into()
     }
 }
 
@@ -75,7 +68,7 @@ impl From<InvalidConfig> for TaskError {
 
 impl From<Error> for TaskError {
     fn from(error: Error) -> Self {
-        ClassifiedError::new(class_of(&error), error).into()
+        DataError::with_class(class_of(&error), error).into()
     }
 }
 

@@ -77,7 +77,7 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
         if settings.snapshot != SnapshotMode::InitialOnly {
             match catch_up(&server, settings, records, progress, &begun.position).await {
                 Err(CaptureError::Server(error)) if !is_retriable(&error) => missed_deletes(&error.to_string()),
-                Err(CaptureError::Data(error)) => missed_deletes(&error.0),
+                Err(CaptureError::Data(error)) => missed_deletes(&error.message),
 
                 outcome => outcome?,
             }
@@ -190,7 +190,7 @@ mod tests {
                 Err(DataError::new(format!("{}{cause}", if progress.wants_snapshot { "snapshot: " } else { "" })))
             })
         });
-        let error = Runtime::new(1).unwrap().block_on(async { task.poll().await.unwrap_err().0 });
+        let error = Runtime::new(1).unwrap().block_on(async { task.poll().await.unwrap_err().message });
         let wants_snapshot = error.starts_with("snapshot: ");
         (error, wants_snapshot, task.needs_user())
     }

@@ -1,7 +1,7 @@
 //! [`CaptureError`]: why change capture ends or restarts.
 
 use mysql_async::Error;
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::{DataError, ErrorClass};
 
 use super::super::task::Closed;
 use crate::database::mysql;
@@ -23,11 +23,11 @@ impl CaptureError {
     }
 
     /// `None` if the worker has stopped the task.
-    pub(super) fn classify(self) -> Option<ClassifiedError> {
+    pub(super) fn classify(self) -> Option<DataError> {
         match self {
             Self::Closed => None,
             Self::Server(error) => Some(mysql::classify(error)),
-            Self::Data(error) => Some(error.into()),
+            Self::Data(error) => Some(error.or_class(ErrorClass::NeedsOperator)),
         }
     }
 }

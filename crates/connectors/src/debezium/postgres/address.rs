@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_security::{Secret, Transport};
 
@@ -47,8 +47,8 @@ impl Address {
     }
 
     /// The error of a connection with the name of the server.
-    pub(super) fn named(&self, error: ClassifiedError) -> ClassifiedError {
+    pub(super) fn named(&self, error: DataError) -> DataError {
         let message = format!("cannot connect to PostgreSQL at {}:{}: {}", self.host, self.port, error.message);
-        ClassifiedError { message, ..error }
+        DataError { message, ..error }
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
@@ -185,7 +185,7 @@ async fn prepare(
         if let Some(kept) = kept.filter(|_| progress.position.is_none()) {
             match catch_up(session, settings, records, progress, kept.confirmed..exported.start).await {
                 Err(CaptureError::Database(error)) if !error.is_retriable() => missed_deletes(&error.message),
-                Err(CaptureError::Data(error)) => missed_deletes(&error.0),
+                Err(CaptureError::Data(error)) => missed_deletes(&error.message),
                 outcome => outcome?,
             }
         }
@@ -205,9 +205,8 @@ async fn catch_up(
     range: std::ops::Range<Lsn>,
 ) -> Result<(), CaptureError> {
     // The snapshot occupies a replication connection, and the server may never allow a second one.
-    let replication = Replication::connect(&settings.address)
-        .await
-        .map_err(|error| ClassifiedError::needs_operator(error.message))?;
+    let replication =
+        Replication::connect(&settings.address).await.map_err(|error| DataError::needs_operator(error.message))?;
     let frames = slot::start(replication, session, settings, range.start).await?;
     let mut feed = Feed::new(frames, settings.status_interval, progress.patience);
     let mut position = Position { lsn: range.start, phase: Phase::Snapshot, ..Position::default() };
@@ -221,7 +220,7 @@ async fn catch_up(
 }
 
 /// Whether a snapshot is needed, as the server has forgotten changes since the stored position.
-fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) -> Result<bool, ClassifiedError> {
+fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) -> Result<bool, DataError> {
     let last = position.confirmable().unwrap_or(position.lsn);
     let slot = &settings.slot;
     let cause = match kept {
@@ -245,7 +244,7 @@ fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) 
 }
 
 /// Whether a snapshot follows a gap in the changes. Fails unless the configuration allows the connector to continue.
-fn after_gap(settings: &Settings, cause: &str) -> Result<bool, ClassifiedError> {
+fn after_gap(settings: &Settings, cause: &str) -> Result<bool, DataError> {
     if settings.snapshot == SnapshotMode::WhenNeeded {
         tracing::warn!("{cause}; taking a new snapshot; {SNAPSHOT_LOSS}");
         warnings::CHANGES_LOST.report("");
@@ -256,7 +255,7 @@ fn after_gap(settings: &Settings, cause: &str) -> Result<bool, ClassifiedError> 
         warnings::CHANGES_LOST.report("");
         return Ok(false);
     }
-    Err(ClassifiedError::needs_operator(format!(
+    Err(DataError::needs_operator(format!(
         "{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}. \
          offset.mismatch.strategy=trust_slot continues without a snapshot, and loses all changes in the gap"
     )))
@@ -268,7 +267,7 @@ mod tests {
     use super::*;
     use crate::testing::config;
 
-    fn outcome(properties: &[(&str, &str)], kept: Option<(u64, u64)>) -> Result<bool, ClassifiedError> {
+    fn outcome(properties: &[(&str, &str)], kept: Option<(u64, u64)>) -> Result<bool, DataError> {
         let required =
             [("topic.prefix", "s"), ("database.hostname", "h"), ("database.user", "u"), ("database.dbname", "d")];
         let config = config(&[&required, properties].concat());

@@ -1,7 +1,7 @@
 //! [`Connection`]: the login, and commands with their rows.
 
 use bytes::{Bytes, BytesMut};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::time;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
@@ -30,7 +30,7 @@ pub(super) fn text(row: &[Option<Bytes>], place: usize) -> Option<&str> {
 #[derive(Debug)]
 pub(super) struct Connection(pub(super) Frames);
 
-impl From<Malformed> for ClassifiedError {
+impl From<Malformed> for DataError {
     fn from(malformed: Malformed) -> Self {
         Self::needs_operator(malformed)
     }
@@ -39,12 +39,12 @@ impl From<Malformed> for ClassifiedError {
 /// The error of a command, with its kind.
 #[derive(Debug)]
 pub(super) struct QueryError {
-    pub(super) error: ClassifiedError,
+    pub(super) error: DataError,
     /// Whether the command has exceeded a resource or time limit of the server.
     pub(super) exceeds_limit: bool,
 }
 
-impl<E: Into<ClassifiedError>> From<E> for QueryError {
+impl<E: Into<DataError>> From<E> for QueryError {
     fn from(error: E) -> Self {
         Self { error: error.into(), exceeds_limit: false }
     }
@@ -52,13 +52,13 @@ impl<E: Into<ClassifiedError>> From<E> for QueryError {
 
 impl Connection {
     /// Connects, with the settings that the connection has from its start on.
-    pub(super) async fn open(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, ClassifiedError> {
+    pub(super) async fn open(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, DataError> {
         let opened = time::timeout(CONNECT_TIMEOUT, Self::begin(address, parameters)).await;
-        let outcome = opened.unwrap_or_else(|_| Err(ClassifiedError::retriable("no response")));
+        let outcome = opened.unwrap_or_else(|_| Err(DataError::retriable("no response")));
         outcome.map_err(|error| address.named(error))
     }
 
-    async fn begin(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, ClassifiedError> {
+    async fn begin(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, DataError> {
         let mut connection = Self(Frames::new(address.socket().await?));
         let own = [
             ("user", address.user.as_str()),
@@ -75,7 +75,7 @@ impl Connection {
     }
 
     /// Proves the user's password in the way that the server asks for.
-    async fn login(&mut self, address: &Address) -> Result<(), ClassifiedError> {
+    async fn login(&mut self, address: &Address) -> Result<(), DataError> {
         let (user, password) = (address.user.as_bytes(), address.password.reveal().as_bytes());
         let mut scram = None;
         loop {
@@ -103,7 +103,7 @@ impl Connection {
                 }
                 _ => {
                     let cause = "the server requires an authentication method other than SCRAM-SHA-256 or password";
-                    return Err(ClassifiedError::needs_operator(cause));
+                    return Err(DataError::needs_operator(cause));
                 }
             }
             if !answer.is_empty() {
@@ -113,7 +113,7 @@ impl Connection {
     }
 
     /// The next message that is no notice; an error of the server is returned as one.
-    async fn next(&mut self) -> Result<Frame, ClassifiedError> {
+    async fn next(&mut self) -> Result<Frame, DataError> {
         loop {
             let frame = self.0.next().await?;
             match frame.tag {
@@ -124,13 +124,13 @@ impl Connection {
         }
     }
 
-    pub(super) async fn expect(&mut self, tag: u8) -> Result<bytes::Bytes, ClassifiedError> {
+    pub(super) async fn expect(&mut self, tag: u8) -> Result<bytes::Bytes, DataError> {
         let frame = self.next().await?;
         if frame.tag == tag { Ok(frame.body) } else { Err(Malformed.into()) }
     }
 
     /// Sends a command. [`Self::row`] reads its rows.
-    pub(super) async fn send(&mut self, command: &str) -> Result<(), ClassifiedError> {
+    pub(super) async fn send(&mut self, command: &str) -> Result<(), DataError> {
         let mut message = BytesMut::new();
         frontend::query(command, &mut message)?;
         Ok(self.0.send(&message).await?)
@@ -138,7 +138,7 @@ impl Connection {
 
     /// The next row of a command, or `None` at its end. `columns` are the names of its columns. An error is returned
     /// when the server is ready for the next command.
-    pub(super) async fn row(&mut self, columns: &mut Vec<String>) -> Result<Option<Row>, ClassifiedError> {
+    pub(super) async fn row(&mut self, columns: &mut Vec<String>) -> Result<Option<Row>, DataError> {
         self.next_row(columns).await.map_err(|failed| failed.error)
     }
 
@@ -157,7 +157,7 @@ impl Connection {
     }
 
     /// Runs a command with a small result.
-    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, ClassifiedError> {
+    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, DataError> {
         self.query_classified(command).await.map_err(|failed| failed.error)
     }
 
@@ -208,7 +208,7 @@ fn fields(mut body: Reader) -> Result<Row, Malformed> {
 }
 
 /// An error of the server: texts, each after the letter of its kind.
-pub(super) fn error(body: Reader) -> ClassifiedError {
+pub(super) fn error(body: Reader) -> DataError {
     query_error(body).error
 }
 

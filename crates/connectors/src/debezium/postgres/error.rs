@@ -1,6 +1,6 @@
 //! [`CaptureError`]: why change capture ends or restarts.
 
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::{DataError, ErrorClass};
 
 use super::super::task::Closed;
 use super::reader::Malformed;
@@ -10,7 +10,7 @@ use super::reader::Malformed;
 pub(super) enum CaptureError {
     /// The worker wants no more records.
     Closed,
-    Database(ClassifiedError),
+    Database(DataError),
     /// The server has not responded to status updates on the replication stream.
     Unresponsive,
     /// A record cannot be made.
@@ -19,12 +19,12 @@ pub(super) enum CaptureError {
 
 impl CaptureError {
     /// `None` if the worker has stopped the task.
-    pub(super) fn classify(self) -> Option<ClassifiedError> {
+    pub(super) fn classify(self) -> Option<DataError> {
         match self {
             Self::Closed => None,
             Self::Database(error) => Some(error),
-            Self::Unresponsive => Some(ClassifiedError::retriable("the server is unresponsive")),
-            Self::Data(error) => Some(error.into()),
+            Self::Unresponsive => Some(DataError::retriable("the server is unresponsive")),
+            Self::Data(error) => Some(error.or_class(ErrorClass::NeedsOperator)),
         }
     }
 }
@@ -41,15 +41,10 @@ impl From<Closed> for CaptureError {
     }
 }
 
-impl From<ClassifiedError> for CaptureError {
-    fn from(error: ClassifiedError) -> Self {
-        Self::Database(error)
-    }
-}
-
+/// The errors of a server are always classified.
 impl From<DataError> for CaptureError {
     fn from(error: DataError) -> Self {
-        Self::Data(error)
+        if error.class == ErrorClass::Unclassified { Self::Data(error) } else { Self::Database(error) }
     }
 }
 

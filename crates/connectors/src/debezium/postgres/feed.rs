@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use postgres_protocol::message::{backend, frontend};
@@ -96,7 +96,7 @@ impl Feed {
 
     /// The next items, at least one. Dropping the future loses none.
     pub(super) async fn next(&mut self) -> Batch {
-        let ended = || Err(ClassifiedError::retriable("the server closed the stream").into());
+        let ended = || Err(DataError::retriable("the server closed the stream").into());
         self.batches.recv().await.unwrap_or_else(ended)
     }
 
@@ -164,7 +164,7 @@ async fn read(
     batches: &mpsc::Sender<Batch>,
     received: &mut Lsn,
     hearing: &mut Hearing,
-) -> Result<bool, ClassifiedError> {
+) -> Result<bool, DataError> {
     let Ok(place) = batches.reserve().await else { return std::future::pending().await };
     hearing.is_listening = true;
     let mut next = Some(frames.next().await?);
@@ -187,12 +187,12 @@ async fn read(
 }
 
 /// What a message says, and whether the server wants an answer. `None` for a message that matters to nobody.
-fn item(frame: Frame) -> Result<Option<(Item, bool)>, ClassifiedError> {
+fn item(frame: Frame) -> Result<Option<(Item, bool)>, DataError> {
     let mut body = Reader(frame.body);
     match frame.tag {
         backend::COPY_DATA_TAG => {}
         backend::ERROR_RESPONSE_TAG => return Err(error(body)),
-        backend::COPY_DONE_TAG => return Err(ClassifiedError::retriable("the server is closing the stream")),
+        backend::COPY_DONE_TAG => return Err(DataError::retriable("the server is closing the stream")),
         _ => return Ok(None),
     }
     let (kind, position) = (body.u8()?, Lsn(body.u64()?));
@@ -226,7 +226,7 @@ fn status(received: Lsn, flushed: Lsn, asks: bool) -> std::io::Result<BytesMut> 
 mod tests {
     use super::*;
 
-    fn read(tag: u8, body: &[u8]) -> Result<Option<(Item, bool)>, ClassifiedError> {
+    fn read(tag: u8, body: &[u8]) -> Result<Option<(Item, bool)>, DataError> {
         item(Frame { tag, body: Bytes::copy_from_slice(body) })
     }
 

@@ -1,6 +1,6 @@
 //! The key of a table at the time of a change. The catalog only has the current key, with the current column names.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::decode::Relation;
 use super::session::Session;
@@ -56,7 +56,7 @@ pub(super) fn rewind(now: &mut Declaration, relation: &Relation, previous: Optio
 }
 
 /// Whether a table's primary key may be newer than a transaction. A key that was created with its table is not.
-pub(super) async fn is_newer(session: &mut Session, table: u32, xid: u64) -> Result<bool, ClassifiedError> {
+pub(super) async fn is_newer(session: &mut Session, table: u32, xid: u64) -> Result<bool, DataError> {
     // The row type of a table is created with it, and is rarely updated.
     let sql = format!(
         "SELECT 1 FROM pg_catalog.pg_constraint k JOIN pg_catalog.pg_class c ON c.oid = conrelid \

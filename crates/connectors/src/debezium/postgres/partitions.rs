@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::super::names::TableId;
@@ -18,7 +18,7 @@ fn table(row: &Row, place: usize) -> Option<TableId> {
 }
 
 /// The partitions that match a condition, paired with each of their ancestors.
-async fn ancestors(session: &mut Session, condition: &str) -> Result<Vec<(TableId, TableId)>, ClassifiedError> {
+async fn ancestors(session: &mut Session, condition: &str) -> Result<Vec<(TableId, TableId)>, DataError> {
     let sql = format!(
         "WITH RECURSIVE tree (child, parent) AS (SELECT inhrelid, inhparent FROM pg_catalog.pg_inherits WHERE {condition} \
          UNION ALL SELECT child, inhparent FROM tree JOIN pg_catalog.pg_inherits ON inhrelid = parent) \
@@ -105,7 +105,7 @@ pub(super) async fn check(session: &mut Session, settings: &Settings) -> Result<
             && settings.tables.is_explicit()
             && relatives.iter().all(|(other, _)| !captured.contains(other))
         {
-            return Err(ClassifiedError::needs_operator(format!(
+            return Err(DataError::needs_operator(format!(
                 "changes of table {id} are published under the names of its partitions, such as {other}, which are not \
                  captured. Add them to table.include.list, or run ALTER PUBLICATION {} SET \
                  (publish_via_partition_root = true) and take a snapshot of the table. \

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::super::names::TableId;
@@ -11,14 +11,14 @@ use super::settings::{AutoCreate, Settings};
 use crate::selection::try_filter;
 
 /// The captured tables, in the order in which a snapshot reads them.
-pub(super) async fn captured(session: &mut Session, settings: &Settings) -> Result<Vec<TableId>, ClassifiedError> {
+pub(super) async fn captured(session: &mut Session, settings: &Settings) -> Result<Vec<TableId>, DataError> {
     let sql = "SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
                WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND nspname !~ '^pg_'";
     let table = |row: &Row| Some(TableId { schema: text(row, 0)?.to_owned(), table: text(row, 1)?.to_owned() });
     let tables: Vec<TableId> = session.rows(sql).await?.iter().filter_map(table).collect();
     let mut placed = Vec::new();
-    for id in try_filter(tables, |id| settings.captures(id)).map_err(ClassifiedError::needs_operator)? {
-        placed.push((settings.place(&id).map_err(ClassifiedError::needs_operator)?, id));
+    for id in try_filter(tables, |id| settings.captures(id)).map_err(DataError::needs_operator)? {
+        placed.push((settings.place(&id).map_err(DataError::needs_operator)?, id));
     }
     placed.sort_by_cached_key(|(place, id)| (*place, id.to_string()));
     Ok(placed.into_iter().map(|(_, id)| id).collect())
@@ -30,7 +30,7 @@ pub(super) fn quoted(id: &TableId) -> String {
 }
 
 /// Creates the publication if it is missing. Sets the tables of an existing one if the configuration says so.
-pub(super) async fn prepare(session: &mut Session, settings: &Settings) -> Result<(), ClassifiedError> {
+pub(super) async fn prepare(session: &mut Session, settings: &Settings) -> Result<(), DataError> {
     let (name, literal) = (escape_identifier(&settings.publication), escape_literal(&settings.publication));
     let find = format!("SELECT puballtables FROM pg_catalog.pg_publication WHERE pubname = {literal}");
     let found = session.value(&find).await?;
@@ -52,7 +52,7 @@ pub(super) async fn prepare(session: &mut Session, settings: &Settings) -> Resul
                 "the publication {name} is for all tables: set publication.autocreate.mode=all_tables. \
                  Replacing the publication can lose the changes that the slot has not delivered yet"
             );
-            return Err(ClassifiedError::needs_operator(cause));
+            return Err(DataError::needs_operator(cause));
         }
         (Some(_), AutoCreate::Filtered) if !is_standby => {
             let published =
@@ -76,26 +76,26 @@ pub(super) async fn prepare(session: &mut Session, settings: &Settings) -> Resul
     session.execute(&sql).await
 }
 
-async fn tables(session: &mut Session, settings: &Settings) -> Result<Vec<String>, ClassifiedError> {
+async fn tables(session: &mut Session, settings: &Settings) -> Result<Vec<String>, DataError> {
     let tables = captured(session, settings).await?;
     if tables.is_empty() {
-        return Err(ClassifiedError::needs_operator("the configuration does not match any existing table"));
+        return Err(DataError::needs_operator("the configuration does not match any existing table"));
     }
     Ok(tables.iter().map(quoted).collect())
 }
 
-fn missing(settings: &Settings, cause: &str) -> ClassifiedError {
-    ClassifiedError::needs_operator(format!("publication {} does not exist, and {cause}", settings.publication))
+fn missing(settings: &Settings, cause: &str) -> DataError {
+    DataError::needs_operator(format!("publication {} does not exist, and {cause}", settings.publication))
 }
 
 /// Lets tables log as much of old rows as `replica.identity.autoset.values` says.
-pub(super) async fn set_identities(session: &mut Session, settings: &Settings) -> Result<(), ClassifiedError> {
+pub(super) async fn set_identities(session: &mut Session, settings: &Settings) -> Result<(), DataError> {
     if settings.identities.is_empty() {
         return Ok(());
     }
     for id in captured(session, settings).await? {
         let wanted = try_filter(&settings.identities, |(tables, _)| tables.matches(&id.to_string()));
-        let Some((_, identity)) = wanted.map_err(ClassifiedError::needs_operator)?.first().copied() else { continue };
+        let Some((_, identity)) = wanted.map_err(DataError::needs_operator)?.first().copied() else { continue };
         let table = escape_literal(&quoted(&id));
         let found = format!(
             "SELECT CASE relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE \

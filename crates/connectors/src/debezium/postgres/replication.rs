@@ -1,6 +1,6 @@
 //! [`Replication`]: a connection in the mode of replication, up to the start of a stream.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::address::Address;
 use super::connection::{Connection, Row};
@@ -24,17 +24,17 @@ const PARAMETERS: [(&str, &str); 7] = [
 pub(super) struct Replication(Connection);
 
 impl Replication {
-    pub(super) async fn connect(address: &Address) -> Result<Self, ClassifiedError> {
+    pub(super) async fn connect(address: &Address) -> Result<Self, DataError> {
         Connection::open(address, &PARAMETERS).await.map(Self)
     }
 
     /// Runs a command with a small result.
-    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, ClassifiedError> {
+    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, DataError> {
         self.0.query(command).await
     }
 
     /// Runs START_REPLICATION. The messages that follow are the stream's.
-    pub(super) async fn start(mut self, command: &str) -> Result<Frames, ClassifiedError> {
+    pub(super) async fn start(mut self, command: &str) -> Result<Frames, DataError> {
         self.0.send(command).await?;
         self.0.expect(COPY_BOTH).await?;
         Ok(self.0.0)

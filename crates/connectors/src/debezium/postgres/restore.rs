@@ -3,7 +3,7 @@
 //! New writes reuse the positions that were already read. Once the WAL has passed the offset again, only the
 //! transactions between the slot's position and the offset reveal the restore.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_protocol::hex;
 use postgres_protocol::escape::escape_literal;
 
@@ -18,7 +18,7 @@ use super::watermark;
 use crate::warnings;
 
 /// A [`LastCommit`] that identifies the server and the settings, but no transaction yet.
-pub(super) async fn origin(session: &mut Session, settings: &Settings) -> Result<LastCommit, ClassifiedError> {
+pub(super) async fn origin(session: &mut Session, settings: &Settings) -> Result<LastCommit, DataError> {
     let started = session.value("SELECT pg_catalog.pg_postmaster_start_time()").await?;
     let started_us = started.and_then(|text| moment(&text, true)).unwrap_or_default();
     let mut options = settings.publication.clone();
@@ -33,7 +33,7 @@ pub(super) async fn evidence(
     settings: &Settings,
     position: &Position,
     kept: Option<Kept>,
-) -> Result<Option<String>, ClassifiedError> {
+) -> Result<Option<String>, DataError> {
     let (stored, end) = (position.confirmable().unwrap_or_default().max(position.lsn), watermark::high(session).await?);
     if stored > end {
         // A standby may not have replayed the position yet.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::time;
 
 use super::address::Address;
@@ -32,31 +32,31 @@ pub(super) struct Rows<'s> {
 
 impl Rows<'_> {
     /// The next row, or `None` after the last one.
-    pub(super) async fn next(&mut self) -> Result<Option<Row>, ClassifiedError> {
+    pub(super) async fn next(&mut self) -> Result<Option<Row>, DataError> {
         self.connection.row(&mut self.columns).await
     }
 }
 
 impl Session {
-    pub(super) async fn connect(address: &Address) -> Result<Self, ClassifiedError> {
+    pub(super) async fn connect(address: &Address) -> Result<Self, DataError> {
         let mut session = Self(Connection::open(address, &[]).await?);
         session.execute(SETTINGS).await.map_err(|error| address.named(error))?;
         Ok(session)
     }
 
     /// Runs statements without a result.
-    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), ClassifiedError> {
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), DataError> {
         self.0.query(sql).await.map(drop)
     }
 
     /// The rows of a small result.
-    pub(super) async fn rows(&mut self, sql: &str) -> Result<Vec<Row>, ClassifiedError> {
+    pub(super) async fn rows(&mut self, sql: &str) -> Result<Vec<Row>, DataError> {
         let answered = time::timeout(PATIENCE, self.0.query(sql)).await;
-        answered.unwrap_or_else(|_| Err(ClassifiedError::retriable("the server did not respond to a query")))
+        answered.unwrap_or_else(|_| Err(DataError::retriable("the server did not respond to a query")))
     }
 
     /// The rows of a part of a table, for which the server may need a while.
-    pub(super) async fn part(&mut self, sql: &str) -> Result<Vec<Row>, ClassifiedError> {
+    pub(super) async fn part(&mut self, sql: &str) -> Result<Vec<Row>, DataError> {
         self.0.query(sql).await
     }
 
@@ -66,18 +66,18 @@ impl Session {
     }
 
     /// Returns the first value of a small result, or `None` for an empty result and for null.
-    pub(super) async fn value(&mut self, sql: &str) -> Result<Option<String>, ClassifiedError> {
+    pub(super) async fn value(&mut self, sql: &str) -> Result<Option<String>, DataError> {
         Ok(self.rows(sql).await?.first().and_then(|row| text(row, 0)).map(str::to_owned))
     }
 
     /// How many digits amounts of money have after the point.
-    pub(super) async fn money_digits(&mut self) -> Result<i32, ClassifiedError> {
+    pub(super) async fn money_digits(&mut self) -> Result<i32, DataError> {
         let digits = self.value(MONEY_DIGITS).await?.and_then(|digits| digits.parse().ok());
-        digits.ok_or_else(|| ClassifiedError::needs_operator("the server did not return the scale of the money type"))
+        digits.ok_or_else(|| DataError::needs_operator("the server did not return the scale of the money type"))
     }
 
     /// Runs a query for many rows.
-    pub(super) async fn stream(&mut self, sql: &str) -> Result<Rows<'_>, ClassifiedError> {
+    pub(super) async fn stream(&mut self, sql: &str) -> Result<Rows<'_>, DataError> {
         self.0.send(sql).await?;
         Ok(Rows { connection: &mut self.0, columns: Vec::new() })
     }

@@ -1,6 +1,6 @@
 //! The replication slot: it keeps the log that the connector has not read.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::random;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
@@ -34,7 +34,7 @@ pub(super) struct Kept {
 }
 
 /// Reads the state of the replication slot. Returns `None` if the slot does not exist.
-pub(super) async fn kept(session: &mut Session, settings: &Settings) -> Result<Option<Kept>, ClassifiedError> {
+pub(super) async fn kept(session: &mut Session, settings: &Settings) -> Result<Option<Kept>, DataError> {
     let sql = format!(
         "SELECT plugin, database, confirmed_flush_lsn, restart_lsn FROM pg_catalog.pg_replication_slots WHERE slot_name = {}",
         escape_literal(&settings.slot)
@@ -51,15 +51,15 @@ pub(super) async fn kept(session: &mut Session, settings: &Settings) -> Result<O
             plugin.unwrap_or("none"),
             database.unwrap_or("none")
         );
-        return Err(ClassifiedError::needs_operator(cause));
+        return Err(DataError::needs_operator(cause));
     }
     let lsn = |place| text(row, place).and_then(|lsn| lsn.parse().ok());
     // While the server makes a slot, it has no position.
-    let making = || ClassifiedError::retriable(format!("the replication slot {} is being created", settings.slot));
+    let making = || DataError::retriable(format!("the replication slot {} is being created", settings.slot));
     Ok(Some(Kept { confirmed: lsn(2).ok_or_else(making)?, restart: lsn(3) }))
 }
 
-async fn version(session: &mut Session) -> Result<u32, ClassifiedError> {
+async fn version(session: &mut Session) -> Result<u32, DataError> {
     let version = session.value("SELECT current_setting('server_version_num')").await?;
     Ok(version.and_then(|version| version.parse().ok()).unwrap_or_default())
 }
@@ -69,7 +69,7 @@ pub(super) async fn create(
     replication: &mut Replication,
     session: &mut Session,
     settings: &Settings,
-) -> Result<Exported, ClassifiedError> {
+) -> Result<Exported, DataError> {
     let has_failover = settings.has_failover && version(session).await? >= FAILOVER_VERSION;
     let options = if has_failover { " (FAILOVER)" } else { "" };
     let slot = escape_identifier(&settings.slot);
@@ -78,17 +78,17 @@ pub(super) async fn create(
 }
 
 /// A snapshot beside a slot that exists: a second slot, which ends with the connection, tells its position.
-pub(super) async fn export_beside(replication: &mut Replication) -> Result<Exported, ClassifiedError> {
+pub(super) async fn export_beside(replication: &mut Replication) -> Result<Exported, DataError> {
     let name = format!("ottla_{:016x}", random::next_u64());
     export(replication, &format!("CREATE_REPLICATION_SLOT {name} TEMPORARY LOGICAL {PLUGIN}")).await
 }
 
-async fn export(replication: &mut Replication, command: &str) -> Result<Exported, ClassifiedError> {
+async fn export(replication: &mut Replication, command: &str) -> Result<Exported, DataError> {
     let rows = replication.query(command).await?;
     let exported = rows
         .first()
         .and_then(|row| Some(Exported { start: text(row, 1)?.parse().ok()?, snapshot: text(row, 2)?.to_owned() }));
-    exported.ok_or_else(|| ClassifiedError::needs_operator("the server created a replication slot without a snapshot"))
+    exported.ok_or_else(|| DataError::needs_operator("the server created a replication slot without a snapshot"))
 }
 
 /// Starts the stream of the slot. Transactions that were committed before a position are left out.
@@ -97,7 +97,7 @@ pub(super) async fn start(
     session: &mut Session,
     settings: &Settings,
     from: Lsn,
-) -> Result<Frames, ClassifiedError> {
+) -> Result<Frames, DataError> {
     let option =
         |(name, value): &(String, String)| format!("{} {}", escape_identifier(name), escape_literal(value).trim());
     let options: Vec<String> = options(session, settings).await?.iter().map(option).collect();
@@ -106,10 +106,7 @@ pub(super) async fn start(
 }
 
 /// The options of the output plugin.
-pub(super) async fn options(
-    session: &mut Session,
-    settings: &Settings,
-) -> Result<Vec<(String, String)>, ClassifiedError> {
+pub(super) async fn options(session: &mut Session, settings: &Settings) -> Result<Vec<(String, String)>, DataError> {
     let mut options = vec![
         ("proto_version".to_owned(), "1".to_owned()),
         ("publication_names".to_owned(), escape_identifier(&settings.publication)),
@@ -122,7 +119,7 @@ pub(super) async fn options(
 }
 
 /// Drops the slot once no connection uses it.
-pub(super) async fn drop_slot(address: &Address, slot: &str) -> Result<(), ClassifiedError> {
+pub(super) async fn drop_slot(address: &Address, slot: &str) -> Result<(), DataError> {
     let mut replication = Replication::connect(address).await?;
     replication.query(&format!("DROP_REPLICATION_SLOT {} WAIT", escape_identifier(slot))).await.map(drop)
 }

@@ -1,6 +1,6 @@
 //! The snapshot: all rows of the captured tables as they were at one position of the log.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::super::names::TableId;
@@ -110,7 +110,7 @@ async fn read(
 }
 
 /// The position of all rows.
-async fn start(session: &mut Session, exported: Option<&Exported>) -> Result<Position, ClassifiedError> {
+async fn start(session: &mut Session, exported: Option<&Exported>) -> Result<Position, DataError> {
     let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END, \
                CASE WHEN pg_is_in_recovery() THEN NULL ELSE txid_current() END, now()";
     let rows = session.rows(sql).await?;

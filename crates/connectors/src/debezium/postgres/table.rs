@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{ClassifiedError, DataError};
 use postgres_protocol::escape::escape_literal;
 
 use super::super::inexact::{EXCLUDE, MICROSECONDS};
@@ -44,7 +44,7 @@ pub(super) struct Declaration {
 
 impl Declaration {
     /// Reads what the catalog has of the table with a name.
-    pub(super) async fn read(session: &mut Session, id: &TableId) -> Result<Self, ClassifiedError> {
+    pub(super) async fn read(session: &mut Session, id: &TableId) -> Result<Self, DataError> {
         let (schema, table) = (escape_literal(&id.schema), escape_literal(&id.table));
         let relation = format!(
             "(SELECT c.oid FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
@@ -54,11 +54,11 @@ impl Declaration {
     }
 
     /// The same for the table of some changes, which may have another name now, or be dropped.
-    pub(super) async fn read_changed(session: &mut Session, relation: &Relation) -> Result<Self, ClassifiedError> {
+    pub(super) async fn read_changed(session: &mut Session, relation: &Relation) -> Result<Self, DataError> {
         Self::of(session, &relation.id.to_string()).await
     }
 
-    async fn of(session: &mut Session, relation: &str) -> Result<Self, ClassifiedError> {
+    async fn of(session: &mut Session, relation: &str) -> Result<Self, DataError> {
         // PostgreSQL 11 has no attgenerated, so the name refers to the outer query there.
         let columns = format!(
             "SELECT attname, atttypid, atttypmod, attnotnull OR (typtype = 'd' AND typnotnull), \

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::lists::array;
 use super::session::{Session, text};
@@ -49,7 +49,7 @@ impl Types {
     }
 
     /// Reads types that are not known yet, and those that they are made of.
-    pub(super) async fn learn(&mut self, session: &mut Session, ids: &[u32]) -> Result<(), ClassifiedError> {
+    pub(super) async fn learn(&mut self, session: &mut Session, ids: &[u32]) -> Result<(), DataError> {
         let mut wanted = ids.to_vec();
         for _ in 0..MAX_ROUNDS {
             wanted.retain(|id| !self.0.contains_key(id));

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::time;
 
 use super::lsn::Lsn;
@@ -26,7 +26,7 @@ pub(super) struct Streamed {
 
 impl Streamed {
     /// Starts with all running transactions, because an earlier connection may have delivered any of them.
-    pub(super) async fn at_start(session: &mut Session) -> Result<Self, ClassifiedError> {
+    pub(super) async fn at_start(session: &mut Session) -> Result<Self, DataError> {
         let xids = running(session).await?;
         if !xids.is_empty() {
             tracing::info!(?xids, "read-only incremental snapshots will wait until these transactions have ended");
@@ -43,7 +43,7 @@ impl Streamed {
     }
 
     /// Whether all are visible now.
-    pub(super) async fn are_visible(&mut self, session: &mut Session) -> Result<bool, ClassifiedError> {
+    pub(super) async fn are_visible(&mut self, session: &mut Session) -> Result<bool, DataError> {
         if !self.xids.is_empty() {
             self.retain(running(session).await?);
         }
@@ -61,7 +61,7 @@ impl Streamed {
 
 /// The transactions that queries do not see yet. Each releases the lock on its own id after it has become visible.
 /// Those of other databases are left out. Prepared ones count, because the stream may have delivered their commit.
-async fn running(session: &mut Session) -> Result<VecDeque<u64>, ClassifiedError> {
+async fn running(session: &mut Session) -> Result<VecDeque<u64>, DataError> {
     let sql = "SELECT transactionid FROM pg_catalog.pg_locks l WHERE locktype = 'transactionid' \
                AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_stat_activity a \
                                WHERE a.pid = l.pid AND a.datname <> current_database()) \
@@ -72,7 +72,7 @@ async fn running(session: &mut Session) -> Result<VecDeque<u64>, ClassifiedError
 }
 
 /// Waits until queries see the DDL of a transaction. The server streams a commit shortly before it becomes visible.
-pub(super) async fn await_visible(session: &mut Session, xid: u64) -> Result<(), ClassifiedError> {
+pub(super) async fn await_visible(session: &mut Session, xid: u64) -> Result<(), DataError> {
     for _ in 0..VISIBILITY_CHECKS {
         if !running(session).await?.contains(&xid) {
             return Ok(());
@@ -86,10 +86,10 @@ pub(super) async fn await_visible(session: &mut Session, xid: u64) -> Result<(),
 }
 
 /// The end of the log that the server can stream now.
-pub(super) async fn high(session: &mut Session) -> Result<Lsn, ClassifiedError> {
+pub(super) async fn high(session: &mut Session) -> Result<Lsn, DataError> {
     let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END";
     let lsn = session.value(sql).await?.and_then(|lsn| lsn.parse().ok());
-    lsn.ok_or_else(|| ClassifiedError::needs_operator("the server did not return its WAL position"))
+    lsn.ok_or_else(|| DataError::needs_operator("the server did not return its WAL position"))
 }
 
 #[cfg(test)]

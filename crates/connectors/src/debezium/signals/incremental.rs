@@ -402,7 +402,7 @@ fn find(names: &[String], tables: Vec<TableId>) -> Vec<TableId> {
             if is_name {
                 Ok(is_named(id))
             } else {
-                expression.as_ref().map_err(String::clone)?.matches(&id.to_string()).map_err(|error| error.0)
+                expression.as_ref().map_err(String::clone)?.matches(&id.to_string()).map_err(|error| error.message)
             }
         };
         let chosen = try_filter(&tables, chosen).unwrap_or_else(|cause: String| {

@@ -67,7 +67,7 @@ fn generations_survive_eviction_until_there_are_too_many() {
         for (generation, id) in (0..).zip(["x", "y", "z"]) {
             assert_eq!(node.write(task, &["a", "b", "c", "a", "b"], id).await, Ok(vec![generation; 5]));
         }
-        assert!(node.write(task, &["a"], "last").await.unwrap_err().cause().0.contains("use a new index"));
+        assert!(node.write(task, &["a"], "last").await.unwrap_err().cause().message.contains("use a new index"));
     });
 }
 
@@ -95,7 +95,7 @@ fn without_access_to_mappings_a_recreated_topic_fails_the_task() {
             assert_eq!(node.write(task, &["a"], "old").await, Ok(vec![0]));
         }
         let error = node.write(task, &["a"], "new").await.unwrap_err();
-        assert!(error.cause().0.contains("status 403"));
+        assert!(error.cause().message.contains("status 403"));
         assert!(!error.is_retriable());
     });
 }

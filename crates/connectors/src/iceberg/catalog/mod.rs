@@ -7,7 +7,7 @@ pub(super) mod rest;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 
 use self::hadoop::HadoopCatalog;
 use self::rest::RestCatalog;
@@ -70,16 +70,16 @@ pub(super) enum CatalogError {
     /// The table has changed since it was read.
     Conflict(String),
     /// After a retriable error, the catalog may have applied the request.
-    Failed(ClassifiedError),
+    Failed(DataError),
 }
 
 impl CatalogError {
     pub(super) fn retriable(cause: impl fmt::Display) -> Self {
-        Self::Failed(ClassifiedError::retriable(cause))
+        Self::Failed(DataError::retriable(cause))
     }
 
     pub(super) fn needs_operator(cause: impl fmt::Display) -> Self {
-        Self::Failed(ClassifiedError::needs_operator(cause))
+        Self::Failed(DataError::needs_operator(cause))
     }
 }
 
@@ -95,7 +95,7 @@ impl fmt::Display for CatalogError {
 }
 
 impl From<DataError> for CatalogError {
-    fn from(DataError(cause): DataError) -> Self {
+    fn from(cause: DataError) -> Self {
         Self::needs_operator(cause)
     }
 }

@@ -150,7 +150,11 @@ impl From<DataError> for FieldError {
 
 impl FieldError {
     fn with_path(self) -> DataError {
-        if self.path.is_empty() { self.cause } else { DataError(format!("{}: {}", self.path.join("."), self.cause)) }
+        if self.path.is_empty() {
+            self.cause
+        } else {
+            DataError::new(format!("{}: {}", self.path.join("."), self.cause))
+        }
     }
 }
 
@@ -361,7 +365,7 @@ mod tests {
         ];
         for (value, cause) in cases {
             assert_eq!(
-                converter(None).convert(&plain(value)).unwrap_err().0.trim_end_matches(&format!(": {REMEDY}")),
+                converter(None).convert(&plain(value)).unwrap_err().message.trim_end_matches(&format!(": {REMEDY}")),
                 cause
             );
         }
@@ -373,7 +377,7 @@ mod tests {
     #[test]
     fn a_path_does_not_depend_on_its_names_or_its_cause() {
         let error = within("s", within("a b", DataError::new("too long").into()));
-        assert_eq!(error.with_path().0, "s.a b: too long");
+        assert_eq!(error.with_path().message, "s.a b: too long");
     }
 
     #[test]

@@ -219,6 +219,6 @@ mod tests {
         ]);
         let list = ManifestList::read(&avro::write(&schema, &[], &[old]).unwrap()).unwrap();
         assert_eq!(list.0[0][&504], number(3));
-        assert!(list.write(2, &[]).unwrap_err().0.contains("has no manifest_length"));
+        assert!(list.write(2, &[]).unwrap_err().message.contains("has no manifest_length"));
     }
 }

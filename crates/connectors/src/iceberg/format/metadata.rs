@@ -136,7 +136,7 @@ mod tests {
         assert_eq!((metadata.next_sequence_number(), metadata.spec.fields.len()), (0, 1));
         let mut newer = json;
         newer["format-version"] = json!(3);
-        assert!(Metadata::new(newer).unwrap_err().0.contains("version 3"));
+        assert!(Metadata::new(newer).unwrap_err().message.contains("version 3"));
     }
 
     #[test]

@@ -59,7 +59,7 @@ impl Schema {
         let is_unreadable =
             |field: &&Field| serde_json::from_str::<Value>(&format!("[[[[[{}]]]]]", field.to_json())).is_err();
         let Some(Field { name, .. }) = self.fields.iter().find(is_unreadable) else { return Ok(()) };
-        Err(DataError(format!("{name} is nested too deeply: create it as a string column, which stores JSON")))
+        Err(DataError::new(format!("{name} is nested too deeply: create it as a string column, which stores JSON")))
     }
 
     pub(crate) fn from_json(json: &Value) -> Result<Self, DataError> {
@@ -162,7 +162,7 @@ mod tests {
         {
             let json = json!({ "fields": [{ "id": 1, "name": "c", "required": false, "type": kind }] });
             assert_eq!(
-                Schema::from_json(&json).unwrap_err().0,
+                Schema::from_json(&json).unwrap_err().message,
                 format!("c: the type {cause} is not supported by this connector")
             );
         }
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!((schema.find("s.x").unwrap().0.id, schema.identifiers.as_slice()), (3, &[2][..]));
         assert!(schema.find("id").unwrap().0.is_required);
         for (name, cause) in [("no", "does not exist"), ("s", "has type struct")] {
-            assert!(Schema::new(fields.clone(), &[name.to_owned()]).unwrap_err().0.contains(cause));
+            assert!(Schema::new(fields.clone(), &[name.to_owned()]).unwrap_err().message.contains(cause));
         }
     }
 }

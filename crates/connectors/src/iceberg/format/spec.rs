@@ -234,7 +234,7 @@ mod tests {
         let mut schema = schema();
         let refused = |schema: &Schema, texts: &[&str]| {
             let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
-            Spec::new(schema, &texts).err().map(|DataError(cause)| cause)
+            Spec::new(schema, &texts).err().map(|error| error.message)
         };
         let twice = refused(&schema, &["bucket(id, 4)", "bucket(id, 8)"]);
         assert_eq!(twice.as_deref(), Some("partition-by has two fields named id_bucket"));
@@ -274,7 +274,7 @@ mod tests {
         ];
         for (text, cause) in cases {
             let refused = Spec::new(&schema(), &[text.to_owned()]).unwrap_err();
-            assert!(refused.0.contains(cause), "{refused}");
+            assert!(refused.message.contains(cause), "{refused}");
         }
     }
 }

@@ -60,7 +60,7 @@ impl Field {
             id: id(json, "id")?,
             name: name.to_owned(),
             is_required: json["required"].as_bool().ok_or_else(|| malformed("column"))?,
-            kind: Type::from_json(&json["type"]).map_err(|DataError(cause)| DataError(format!("{name}: {cause}")))?,
+            kind: Type::from_json(&json["type"]).map_err(|error| error.context(name))?,
             doc: json["doc"].as_str().map(str::to_owned),
         })
     }

@@ -136,7 +136,7 @@ fn records_of_a_recreated_topic_are_new_and_those_of_a_copy_are_not() {
             let mut batch = batch_with_topic_id(records, id);
             batch.group_offsets.insert(("orders".to_owned(), 0), offsets.start);
             let Some(added) = added else {
-                assert!(task.put(batch).await.unwrap_err().cause().0.contains("iceberg.control.topic"), "{step}");
+                assert!(task.put(batch).await.unwrap_err().cause().message.contains("iceberg.control.topic"), "{step}");
                 continue;
             };
             put(&mut *task, batch).await;

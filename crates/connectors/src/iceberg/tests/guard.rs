@@ -24,7 +24,7 @@ fn a_refused_location_is_not_written() {
     Runtime::new(1).unwrap().block_on(async {
         let root = tempfile::tempdir().unwrap();
         let mut task = task_with(root.path(), &[], &mut guarded(NoFiles));
-        assert!(task.put(batch(numbers(0, 0..1))).await.unwrap_err().cause().0.contains("not allowed"));
+        assert!(task.put(batch(numbers(0, 0..1))).await.unwrap_err().cause().message.contains("not allowed"));
         assert_eq!(fs::read_dir(root.path()).unwrap(), []);
     });
 }

@@ -227,7 +227,7 @@ fn a_record_that_does_not_fit_is_reported_and_others_are_written() {
         let errant = write(&mut *task, records).await;
         assert_eq!((errant.len(), errant[0].place), (1, 1));
         let cause = "shop.orders: n: a value of type string does not fit a column of type long: replace the column with one of a suitable type using ALTER TABLE";
-        assert_eq!(errant[0].cause.0, cause);
+        assert_eq!(errant[0].cause.message, cause);
     });
     assert_eq!(stored(directory.path()), [0, 2]);
 }

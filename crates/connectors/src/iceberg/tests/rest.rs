@@ -71,7 +71,7 @@ fn a_commit_that_takes_too_long_keeps_its_files_for_the_next_one() {
         server.faults.lock().extend([Fault::Busy, Fault::Busy]);
         task.put(batch(numbers(0, 4..5))).await.unwrap();
         commit(&mut *task).await;
-        assert!(task.finish_commit().await.unwrap_err().cause().0.contains("2 consecutive commits failed"));
+        assert!(task.finish_commit().await.unwrap_err().cause().message.contains("2 consecutive commits failed"));
         http.stop().await;
     });
 }
@@ -138,7 +138,10 @@ fn a_deeply_nested_value_is_stored_or_reported_and_the_table_remains_readable() 
                 let mut records = numbers(0, 0..3);
                 records[place].record.value = object(&[("n", Value::Int64(9)), ("deep", value.clone())]);
                 let errant = write(&mut *task(&uri, &[]), records).await;
-                assert!(errant.iter().all(|errant| errant.cause.0.contains("deep is nested too deeply")), "{errant:?}");
+                assert!(
+                    errant.iter().all(|errant| errant.cause.message.contains("deep is nested too deeply")),
+                    "{errant:?}"
+                );
                 let rows = rows(&server.table("shop.orders"), MAIN);
                 assert_eq!((rows.len(), errant.len()), if fits { (3, 0) } else { (2, 1) });
                 assert_eq!(rows.iter().any(|row| row.to_string().contains("leaf")), fits);
@@ -157,7 +160,7 @@ fn a_field_whose_schema_is_too_deep_is_reported() {
         let mut records = numbers(0, 0..3);
         records[1].record.value = Data { schema, value: Value::Struct(vec![Value::Array(Vec::new())]) };
         let errant = write(&mut *task(&uri, &[]), records).await;
-        assert!(errant[0].cause.0.contains("deep: a column cannot be created"), "{errant:?}");
+        assert!(errant[0].cause.message.contains("deep: a column cannot be created"), "{errant:?}");
         assert_eq!(stored(&server), [0, 2]);
     });
 }

@@ -17,7 +17,7 @@ fn store(column: Schema, (schema, value): (Schema, Value), property: (&str, &str
     };
     let records = vec![row(0, column, Value::Null), row(1, schema, value)];
     match run(async { write(&mut *task(directory.path(), &[property]), records).await }).pop() {
-        Some(errant) => Err(errant.cause.0),
+        Some(errant) => Err(errant.cause.message),
         None => Ok(rows(&metadata(directory.path(), "shop/orders"), MAIN)[1]["v"].to_string().replace(['"', '\\'], "")),
     }
 }

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::time;
 
 use self::mysql::Mysql;
@@ -62,7 +62,7 @@ pub(super) struct Probe {
     /// The query takes this many of the write's first values.
     pub(super) parameters: usize,
     /// The error for such a write, unless it is allowed.
-    pub(super) rejection: Option<ClassifiedError>,
+    pub(super) rejection: Option<DataError>,
     /// The number of such writes in the current transaction.
     pub(super) matches: AtomicU64,
 }
@@ -95,11 +95,11 @@ pub(super) struct WriteError {
     pub(super) violation: Option<Violation>,
     /// MySQL only: the index that has a duplicate, or the column whose value is out of range.
     pub(super) object: Option<Box<str>>,
-    pub(super) cause: ClassifiedError,
+    pub(super) cause: DataError,
 }
 
-impl From<ClassifiedError> for WriteError {
-    fn from(cause: ClassifiedError) -> Self {
+impl From<DataError> for WriteError {
+    fn from(cause: DataError) -> Self {
         Self { place: None, parameter: None, violation: None, object: None, cause }
     }
 }
@@ -149,7 +149,7 @@ pub(super) struct Column {
 /// The rows of a query, as they arrive.
 pub(super) struct Selected {
     pub(super) columns: Vec<Column>,
-    pub(super) rows: Pin<Box<dyn Stream<Item = Result<Vec<Cell>, ClassifiedError>> + Send>>,
+    pub(super) rows: Pin<Box<dyn Stream<Item = Result<Vec<Cell>, DataError>> + Send>>,
 }
 
 impl std::fmt::Debug for Selected {
@@ -183,7 +183,7 @@ pub(super) enum Database {
 
 impl Database {
     /// Connects.
-    pub(super) async fn connect(url: &DatabaseUrl, credentials: &Credentials) -> Result<Self, ClassifiedError> {
+    pub(super) async fn connect(url: &DatabaseUrl, credentials: &Credentials) -> Result<Self, DataError> {
         match url {
             DatabaseUrl::Postgres(url) => Postgres::connect(url, credentials).await.map(Self::Postgres),
             DatabaseUrl::Mysql(url) => Mysql::connect(url, credentials, false).await.map(Self::Mysql),
@@ -250,7 +250,7 @@ impl Database {
     }
 
     /// Runs a statement without a result, such as CREATE TABLE.
-    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), ClassifiedError> {
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), DataError> {
         match self {
             Self::Postgres(database) => database.execute(sql).await,
             Self::Mysql(database) => database.execute(sql).await,
@@ -272,7 +272,7 @@ impl Database {
     }
 
     /// Runs a query.
-    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, ClassifiedError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, DataError> {
         match self {
             Self::Postgres(database) => database.select(sql, &parameters).await,
             Self::Mysql(database) => database.select(sql, &parameters).await,
@@ -291,11 +291,7 @@ impl Database {
     }
 
     /// Like [`Self::texts`], but cheaper for a repeated query. In PostgreSQL and SQLite, all columns must be strings.
-    pub(super) async fn catalog(
-        &mut self,
-        sql: &str,
-        parameters: Vec<Cell>,
-    ) -> Result<Vec<Vec<String>>, ClassifiedError> {
+    pub(super) async fn catalog(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Vec<Vec<String>>, DataError> {
         match self {
             Self::Postgres(database) => {
                 database.catalog(sql, &parameters).await.map_err(crate::database::postgres::classify)
@@ -310,7 +306,7 @@ impl Database {
         &mut self,
         sql: &str,
         parameters: Vec<Cell>,
-    ) -> Result<Option<Vec<Vec<String>>>, ClassifiedError> {
+    ) -> Result<Option<Vec<Vec<String>>>, DataError> {
         // In PostgreSQL, an error aborts the transaction, and COMMIT then rolls it back without an error.
         let needs_savepoint = matches!(self, Self::Postgres(database) if database.is_in_transaction());
         if needs_savepoint {
@@ -325,11 +321,7 @@ impl Database {
     }
 
     /// Runs a query with a small result, and returns the texts of its rows.
-    pub(super) async fn texts(
-        &mut self,
-        sql: &str,
-        parameters: Vec<Cell>,
-    ) -> Result<Vec<Vec<String>>, ClassifiedError> {
+    pub(super) async fn texts(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Vec<Vec<String>>, DataError> {
         let mut rows = self.select(sql, parameters).await?.rows;
         let mut texts = Vec::new();
         while let Some(row) = rows.next().await {

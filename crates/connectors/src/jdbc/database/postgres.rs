@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::{task, time};
 use tokio_postgres::types::{Format, FromSql, IsNull, Kind as Group, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, Config, Error, NoTls, Row, Statement};
@@ -56,7 +56,7 @@ pub(crate) struct Postgres {
 
 impl Postgres {
     /// Connects to the first host that answers.
-    pub(super) async fn connect(url: &ServerUrl, credentials: &Credentials) -> Result<Self, ClassifiedError> {
+    pub(super) async fn connect(url: &ServerUrl, credentials: &Credentials) -> Result<Self, DataError> {
         let tls = Tls::new(&url.parameters)?;
         let config = config(url, credentials);
         let mut causes = Vec::new();
@@ -68,7 +68,7 @@ impl Postgres {
                     return Ok(connected);
                 }
                 Ok(Err(error)) => error,
-                Err(_) => ClassifiedError::retriable("no response"),
+                Err(_) => DataError::retriable("no response"),
             };
             is_retriable &= failure.is_retriable();
             causes.push(format!("{host}:{port}: {failure}"));
@@ -76,7 +76,7 @@ impl Postgres {
         Err(server_error(is_retriable, format!("cannot connect to PostgreSQL at {}", causes.join("; "))))
     }
 
-    async fn open(tls: &Tls, config: &Config, host: &str, port: u16) -> Result<Self, ClassifiedError> {
+    async fn open(tls: &Tls, config: &Config, host: &str, port: u16) -> Result<Self, DataError> {
         let (stream, carrying) = carried(tls.connect(host, port).await?);
         let carrying = task::spawn("postgres-socket", carrying);
         let opened = config.connect_raw(stream, NoTls).await;
@@ -94,7 +94,7 @@ impl Postgres {
     }
 
     /// Runs a statement without values.
-    pub(super) async fn execute(&self, sql: &str) -> Result<(), ClassifiedError> {
+    pub(super) async fn execute(&self, sql: &str) -> Result<(), DataError> {
         self.client.batch_execute(sql).await.map_err(classify)
     }
 
@@ -233,7 +233,7 @@ impl Postgres {
     }
 
     /// Runs a query. Its rows arrive as they are taken.
-    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, ClassifiedError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, DataError> {
         let statement = self.client.prepare(sql).await.map_err(classify)?;
         let declared = self.declared(&statement).await.map_err(classify)?;
         let columns: Vec<Column> = statement
@@ -377,7 +377,7 @@ fn kind(column: &Type, modifier: i32) -> Kind {
     }
 }
 
-fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, ClassifiedError> {
+fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, DataError> {
     let cell = |(place, kind): (usize, &Kind)| {
         let Raw(Some(raw)) = row.try_get(place).map_err(classify)? else { return Ok(Cell::Null) };
         let column = row.columns().get(place);
@@ -389,7 +389,7 @@ fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, Classifi
         let found = if *base == Type::TIMESTAMPTZ { found } else { found.map(|cell| clock.read(cell)) };
         found.ok_or_else(|| {
             let name = column.map_or("", |column| column.name());
-            ClassifiedError::needs_operator(format!("cannot convert a value of column {name}"))
+            DataError::needs_operator(format!("cannot convert a value of column {name}"))
         })
     };
     kinds.iter().enumerate().map(cell).collect()

@@ -1,6 +1,6 @@
 //! Which errors of a write are evidence about its record. All others concern the server, the user or the table.
 
-use ottla_connect_api::{ClassifiedError, ErrorClass};
+use ottla_connect_api::{DataError, ErrorClass};
 use rusqlite::ErrorCode;
 
 use super::{Violation, WriteError, sqlite};
@@ -23,9 +23,9 @@ const RAISES: [&str; 2] = ["exec_stmt_raise", "exec_stmt_assert"];
 const SERVER_CLASSES: [&str; 16] =
     ["08", "0A", "25", "28", "3D", "3F", "40", "42", "53", "54", "55", "57", "58", "F0", "HV", "XX"];
 
-fn write_error(cause: ClassifiedError, is_of_record: bool, violation: Option<Violation>) -> WriteError {
+fn write_error(cause: DataError, is_of_record: bool, violation: Option<Violation>) -> WriteError {
     let class = if is_of_record && !cause.is_retriable() { ErrorClass::InvalidRecord } else { cause.class };
-    WriteError { violation, ..ClassifiedError { class, ..cause }.into() }
+    WriteError { violation, ..DataError { class, ..cause }.into() }
 }
 
 pub(super) fn of_postgres(error: tokio_postgres::Error) -> WriteError {

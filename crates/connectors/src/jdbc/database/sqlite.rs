@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::poll_fn;
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::data::{DAY_MS, Decimal};
 use ottla_env::task;
 use rusqlite::types::{Value, ValueRef};
@@ -23,7 +23,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Rows on their way from the thread of a query, and rows that it reads ahead to find the types of expressions.
 const MAX_ROWS: usize = if cfg!(test) { 2 } else { 256 };
 
-type Rows = mpsc::Sender<Result<Vec<Cell>, ClassifiedError>>;
+type Rows = mpsc::Sender<Result<Vec<Cell>, DataError>>;
 
 /// An SQLite file.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub(crate) struct Sqlite {
 }
 
 /// Classifies an error that is not about one record.
-pub(super) fn classify(error: rusqlite::Error) -> ClassifiedError {
+pub(super) fn classify(error: rusqlite::Error) -> DataError {
     let code = error.sqlite_error_code();
     let is_retriable = matches!(
         code,
@@ -60,7 +60,7 @@ fn open(path: &Path) -> rusqlite::Result<Connection> {
 
 impl Sqlite {
     /// Opens the file, or creates it.
-    pub(super) async fn open(path: &str) -> Result<Self, ClassifiedError> {
+    pub(super) async fn open(path: &str) -> Result<Self, DataError> {
         let path = PathBuf::from(path);
         let file = path.clone();
         let connection = task::blocking("sqlite-open", move || open(&file)).await.map_err(classify)?;
@@ -89,19 +89,14 @@ impl Sqlite {
 
     /// Runs COMMIT or ROLLBACK. An error closes the connection, which rolls back.
     pub(super) async fn end(&mut self, sql: &'static str) -> Result<(), WriteError> {
-        let connection =
-            self.connection.take().ok_or_else(|| ClassifiedError::retriable("the connection is closed"))?;
+        let connection = self.connection.take().ok_or_else(|| DataError::retriable("the connection is closed"))?;
         let ending = task::blocking("sqlite-end", move || connection.execute_batch(sql).map(|()| connection));
         self.connection = Some(ending.await.map_err(write_error)?);
         Ok(())
     }
 
     /// Runs a query for strings on the open connection. A new connection would parse the schema of every table.
-    pub(super) async fn catalog(
-        &mut self,
-        sql: &str,
-        parameters: &[Cell],
-    ) -> Result<Vec<Vec<String>>, ClassifiedError> {
+    pub(super) async fn catalog(&mut self, sql: &str, parameters: &[Cell]) -> Result<Vec<Vec<String>>, DataError> {
         let values = parameters.iter().map(stored).collect::<Result<Vec<Value>, _>>()?;
         let (path, sql, connection) = (self.path.clone(), sql.to_owned(), self.connection.take());
         let reading = task::blocking("sqlite-catalog", move || {
@@ -118,7 +113,7 @@ impl Sqlite {
     }
 
     /// Runs a query on a thread and a connection of its own. The thread ends with the rows.
-    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, ClassifiedError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, DataError> {
         let (described, columns) = oneshot::channel();
         let (sender, mut receiver) = mpsc::channel(MAX_ROWS);
         let (path, sql) = (self.path.clone(), sql.to_owned());
@@ -129,14 +124,14 @@ impl Sqlite {
                 let _ = failed.blocking_send(Err(error));
             }
         };
-        task::thread("sqlite-select", body).map_err(ClassifiedError::retriable)?;
+        task::thread("sqlite-select", body).map_err(DataError::retriable)?;
         match columns.await {
             Ok(columns) => {
                 Ok(Selected { columns, rows: Box::pin(poll_fn(move |context| receiver.poll_recv(context))) })
             }
             Err(_) => Err(match receiver.recv().await {
                 Some(Err(error)) => error,
-                _ => ClassifiedError::needs_operator("the query ended without a result"),
+                _ => DataError::needs_operator("the query ended without a result"),
             }),
         }
     }
@@ -157,7 +152,7 @@ fn write(
     let mut last_probe: Option<(&Arc<str>, Statement<'_>)> = None;
     for (place, write) in writes.iter().enumerate().take(range.end).skip(range.start) {
         if is_canceled() {
-            return Err(ClassifiedError::retriable("the write was canceled").into());
+            return Err(DataError::retriable("the write was canceled").into());
         }
         let failed = |error: WriteError| WriteError { place: Some(place), ..error };
         let mut statement = match last.take() {
@@ -167,7 +162,7 @@ fn write(
         let values = write.cells.iter().enumerate().map(|(index, cell)| {
             stored(cell).map_err(|cause| WriteError {
                 parameter: Some(index),
-                ..failed(ClassifiedError::invalid_record(cause).into())
+                ..failed(DataError::invalid_record(cause).into())
             })
         });
         let values = values.collect::<Result<Vec<Value>, _>>()?;
@@ -236,7 +231,7 @@ fn is_in_target(conflict: &rusqlite::Error, sql: &str) -> bool {
 }
 
 /// A value as SQLite stores it: moments are milliseconds, as in Java's driver.
-fn stored(cell: &Cell) -> Result<Value, ClassifiedError> {
+fn stored(cell: &Cell) -> Result<Value, DataError> {
     Ok(match cell {
         Cell::Null => Value::Null,
         Cell::Boolean(value) => Value::Integer(i64::from(*value)),
@@ -248,7 +243,7 @@ fn stored(cell: &Cell) -> Result<Value, ClassifiedError> {
         Cell::Bytes(value) => Value::Blob(value.to_vec()),
         Cell::Date(days) => Value::Integer(i64::from(*days) * DAY_MS),
         Cell::Time(us) | Cell::Timestamp(us) => Value::Integer(timestamp_ms(*us)),
-        Cell::Array(_) => return Err(ClassifiedError::needs_operator("SQLite does not support arrays")),
+        Cell::Array(_) => return Err(DataError::needs_operator("SQLite does not support arrays")),
     })
 }
 
@@ -258,12 +253,12 @@ fn select(
     parameters: &[Cell],
     described: oneshot::Sender<Vec<Column>>,
     sender: &Rows,
-) -> Result<(), ClassifiedError> {
+) -> Result<(), DataError> {
     let connection = open(path).map_err(classify)?;
     let mut statement = connection.prepare(sql).map_err(classify)?;
     // ATTACH and VACUUM INTO would open files outside `connector.allowed.paths`.
     if statement.column_count() == 0 {
-        return Err(ClassifiedError::needs_operator("the query does not return any columns"));
+        return Err(DataError::needs_operator("the query does not return any columns"));
     }
     let mut columns = (0..statement.column_count())
         .map(|place| column(&statement, place))
@@ -366,12 +361,12 @@ fn kind_of(value: ValueRef<'_>) -> Kind {
 fn cells<'v>(
     values: impl Iterator<Item = rusqlite::Result<ValueRef<'v>>>,
     columns: &[(String, Kind)],
-) -> Result<Vec<Cell>, ClassifiedError> {
+) -> Result<Vec<Cell>, DataError> {
     let cell = |(value, (name, kind)): (rusqlite::Result<ValueRef<'v>>, &(String, Kind))| {
         let value = value.map_err(classify)?;
         cell(kind, value).ok_or_else(|| {
             let stored = value.data_type();
-            ClassifiedError::needs_operator(format!(
+            DataError::needs_operator(format!(
                 "column {name} has a value of type {stored} that cannot be converted to {kind:?}"
             ))
         })

@@ -1,6 +1,6 @@
 //! [`Definition`]: the columns and unique keys of a target table, read from the database's catalog.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::super::database::Database;
 use super::super::dialect::{Dialect, Sql};
@@ -86,7 +86,7 @@ impl Definition {
         database: &mut Database,
         sql: Sql,
         table: &TableName,
-    ) -> Result<(Self, String), ClassifiedError> {
+    ) -> Result<(Self, String), DataError> {
         let is_postgres = sql.dialect == Dialect::Postgres;
         // The signature is read first, so that the next comparison detects a concurrent change.
         let mut signature =
@@ -188,7 +188,7 @@ pub(super) async fn signatures(
     sql: Sql,
     tables: &[&TableName],
     has_plain: bool,
-) -> Result<Vec<String>, ClassifiedError> {
+) -> Result<Vec<String>, DataError> {
     if tables.is_empty() {
         return Ok(Vec::new());
     }
@@ -223,10 +223,7 @@ fn mysql_signature(statement: String) -> String {
 }
 
 /// The binary collation for the character set of a new MySQL table, if possible one that compares trailing spaces.
-pub(super) async fn key_collation(
-    database: &mut Database,
-    table: &TableName,
-) -> Result<Option<String>, ClassifiedError> {
+pub(super) async fn key_collation(database: &mut Database, table: &TableName) -> Result<Option<String>, DataError> {
     if database.dialect() != Dialect::Mysql {
         return Ok(None);
     }

@@ -2,7 +2,7 @@
 //!
 //! The database compares each such key with the stored one, so the result does not depend on the worker's memory.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::super::database::Database;
 use super::super::dialect::{Dialect, Sql};
@@ -56,7 +56,7 @@ pub(super) struct Collations {
 }
 
 impl Collations {
-    pub(super) async fn read(database: &mut Database, sql: Sql, table: &TableName) -> Result<Self, ClassifiedError> {
+    pub(super) async fn read(database: &mut Database, sql: Sql, table: &TableName) -> Result<Self, DataError> {
         let rows = match sql.dialect {
             Dialect::Postgres => database.optional_catalog(POSTGRES, vec![Cell::Text(sql.table(table))]).await?,
             Dialect::Sqlite => database.optional_catalog(SQLITE, vec![Cell::Text(table.name.clone())]).await?,

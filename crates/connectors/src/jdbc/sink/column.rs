@@ -243,7 +243,7 @@ impl ColumnType {
                     "change the column's type with ALTER TABLE"
                 };
                 let error = || {
-                    DataError(format!(
+                    DataError::new(format!(
                         "a column of type {} cannot store this value of type io.debezium.{name}: {remedy}",
                         self.declared
                     ))

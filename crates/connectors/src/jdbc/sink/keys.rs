@@ -3,7 +3,7 @@
 //! `ON DUPLICATE KEY UPDATE` changes the row that conflicts in any unique index, and the default collations ignore
 //! case. Where the table makes this possible, the statement compares the keys and fails if they differ.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::super::dialect::{Dialect, MYSQL_FAIL, MYSQL_OVERWRITES, Sql};
 use super::catalog::{Column, Definition};
@@ -31,7 +31,7 @@ impl KeyCheck<'_> {
     }
 
     /// The condition that the conflicting row of an upsert must meet, unless the table's indexes guarantee it.
-    pub(super) fn of_upsert(&self) -> Result<Option<String>, ClassifiedError> {
+    pub(super) fn of_upsert(&self) -> Result<Option<String>, DataError> {
         if self.sql.dialect != Dialect::Mysql {
             return Ok(None);
         }
@@ -75,7 +75,7 @@ impl KeyCheck<'_> {
     }
 
     /// Without a unique index on the key, an upsert can add a second row for it.
-    fn require_unique_key(&self) -> Result<(), ClassifiedError> {
+    fn require_unique_key(&self) -> Result<(), DataError> {
         let is_key = |(name, _): &(String, bool)| self.keys.iter().any(|key| key.eq_ignore_ascii_case(name));
         let indexes = &self.definition.unique_keys;
         if indexes.iter().any(|index| index.iter().all(is_key)) {
@@ -86,7 +86,7 @@ impl KeyCheck<'_> {
         // partitioned table must include the partitioning columns.
         let may_be_own = self.settings.creates && !self.definition.is_partitioned;
         if may_be_own && !self.settings.conversions.allows(Loss::Key) && !indexes.is_empty() {
-            return Err(ClassifiedError::needs_operator(format!(
+            return Err(DataError::needs_operator(format!(
                 "table {table} has no unique index on the key columns ({keys}), so an upsert can duplicate a row: \
                  change its primary key with ALTER TABLE, or set auto.create=false if the key differs on purpose"
             )));

@@ -26,7 +26,7 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use ottla_env::time::{self, Instant};
 
 use super::database::{Database, Effect, PAUSE_MS, Violation, Write, WriteError};
@@ -130,14 +130,14 @@ impl JdbcSinkTask {
     }
 
     /// Waits before the database is asked again, or returns the error after the last retry.
-    async fn wait(&mut self, error: ClassifiedError) -> Result<(), SinkError> {
+    async fn wait(&mut self, error: DataError) -> Result<(), SinkError> {
         let is_of_statement = self.database.take().is_some() && !error.is_retriable();
         if is_of_statement && self.has_inserted {
             // Each automatic restart would insert the same rows before it fails again.
-            return Err(SinkError::Permanent(error.into()));
+            return Err(SinkError::Permanent(error));
         }
         if !error.is_retriable() || self.retries <= 0 {
-            return Err(SinkError::Retriable(error.into()));
+            return Err(SinkError::Retriable(error));
         }
         tracing::warn!(%error, retries = self.retries, "retrying the write after a delay");
         self.retries -= 1;
@@ -145,7 +145,7 @@ impl JdbcSinkTask {
         Ok(())
     }
 
-    async fn connected(&mut self) -> Result<&mut Database, ClassifiedError> {
+    async fn connected(&mut self) -> Result<&mut Database, DataError> {
         let now = time::monotonic_ms();
         let has_paused = now - std::mem::replace(&mut self.used_ms, now) > PAUSE_MS;
         if has_paused
@@ -163,11 +163,11 @@ impl JdbcSinkTask {
             }
             self.database = Some(database);
         }
-        self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))
+        self.database.as_mut().ok_or_else(|| DataError::retriable("not connected"))
     }
 
     /// Detects changes to the tables whose writes [`Self::transact`] could not roll back.
-    async fn refresh(&mut self, records: &[SinkRecord]) -> Result<(), ClassifiedError> {
+    async fn refresh(&mut self, records: &[SinkRecord]) -> Result<(), DataError> {
         let sql = Sql { dialect: self.connected().await?.dialect(), quotes: self.settings.access.quotes };
         if sql.dialect != Dialect::Mysql {
             return Ok(());
@@ -178,7 +178,7 @@ impl JdbcSinkTask {
             names.extend(known.map(|known| &known.statement.table.name));
         }
         names.retain(|name| self.tables.lacks_transactions(name));
-        let database = self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))?;
+        let database = self.database.as_mut().ok_or_else(|| DataError::retriable("not connected"))?;
         let refreshed = self.tables.refresh(database, sql, names).await;
         if refreshed.as_ref().is_err_and(|error| !error.is_retriable()) {
             // Reloading each table shows whether the error, such as a revoked privilege, still occurs.
@@ -208,7 +208,7 @@ impl JdbcSinkTask {
         range: Range<usize>,
     ) -> Result<bool, WriteError> {
         let sql = Sql { dialect: self.connected().await?.dialect(), quotes: self.settings.access.quotes };
-        let database = self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))?;
+        let database = self.database.as_mut().ok_or_else(|| DataError::retriable("not connected"))?;
         let probes = range.clone().filter_map(|place| Some((place, places.get(place)?.1.probe.clone()?))).collect();
         let written = database.write(writes, range.clone(), probes).await;
         let end = match &written {
@@ -299,7 +299,7 @@ impl JdbcSinkTask {
                 let explained = place.filter(|_| !cause.is_retriable()).and_then(|place| {
                     Some(places.get(place)?.1.explain(writes.get(place)?, parameter, violation, &cause))
                 });
-                self.wait(explained.map_or(cause, ClassifiedError::from)).await?;
+                self.wait(explained.map_or(cause, DataError::needs_operator)).await?;
                 continue;
             }
             // A task that fails or is stopped while it waits reads the batch again, so it must not commit a part of its
@@ -326,7 +326,7 @@ impl JdbcSinkTask {
                 Some(((place, statement), write)) => {
                     Errant { place: *place, cause: statement.explain(write, parameter, violation, &cause) }
                 }
-                None => Errant { place: first, cause: cause.clone().into() },
+                None => Errant { place: first, cause: cause.clone() },
             };
             match place {
                 Some(place) if place == next || !self.settings.is_tolerant => {
@@ -344,7 +344,7 @@ impl JdbcSinkTask {
                     self.errant.push(errant(next));
                     (next, end) = (next + 1, writes.len());
                 }
-                None => return Err(SinkError::Retriable(cause.into())),
+                None => return Err(SinkError::Retriable(cause)),
             }
         }
         Ok(None)
@@ -360,7 +360,7 @@ impl JdbcSinkTask {
         for (record, place) in records.iter().zip(first..) {
             let statement = loop {
                 match self.statement(record).await {
-                    Err(error) if error.is_invalid_record() => break Err(error.into()),
+                    Err(error) if error.is_invalid_record() => break Err(error),
                     Err(error) => self.wait(error).await?,
                     Ok(statement) => break Ok(statement),
                 }
@@ -383,13 +383,13 @@ impl JdbcSinkTask {
     }
 
     /// The statement for a record. `None` if it would delete a row of a table that is missing.
-    async fn statement(&mut self, record: &SinkRecord) -> Result<Option<(Write, Arc<Statement>)>, ClassifiedError> {
+    async fn statement(&mut self, record: &SinkRecord) -> Result<Option<(Write, Arc<Statement>)>, DataError> {
         let is_tombstone = record.record.value.value == Value::Null;
         if is_tombstone && !self.settings.deletes {
             let cause = "it has no value, and delete.enabled is false. Set delete.enabled=true with \
                          pk.mode=record_key to delete its row, or discard such deletes with the Filter \
                          transformation and the RecordIsTombstone predicate";
-            return Err(ClassifiedError::invalid_record(cause));
+            return Err(DataError::invalid_record(cause));
         }
         let slot = usize::from(is_tombstone);
         // Headers may differ from record to record.
@@ -405,16 +405,16 @@ impl JdbcSinkTask {
         let Some(known) = self.learn(record, is_tombstone).await? else { return Ok(None) };
         let statement = Arc::clone(&known.statement);
         self.known.entry(record.record.topic.clone()).or_default()[slot] = Some(known);
-        Ok(Some((statement.bind(&self.settings, record).map_err(ClassifiedError::invalid_record)?, statement)))
+        Ok(Some((statement.bind(&self.settings, record).map_err(DataError::invalid_record)?, statement)))
     }
 
     /// Makes the table fit a record, and the statement for it and for others with its schemas.
-    async fn learn(&mut self, record: &SinkRecord, is_tombstone: bool) -> Result<Option<Known>, ClassifiedError> {
-        let layout = Layout::new(&self.settings, record).map_err(ClassifiedError::invalid_record)?;
+    async fn learn(&mut self, record: &SinkRecord, is_tombstone: bool) -> Result<Option<Known>, DataError> {
+        let layout = Layout::new(&self.settings, record).map_err(DataError::invalid_record)?;
         let name = self.settings.table_format.replace("${topic}", &record.record.topic);
         let quotes = self.settings.access.quotes;
         self.connected().await?;
-        let database = self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))?;
+        let database = self.database.as_mut().ok_or_else(|| DataError::retriable("not connected"))?;
         let table = tables::named(database, &name).await?;
         let sql = Sql { dialect: database.dialect(), quotes };
         self.settings.conversions.observe(&name, record.record.value.schema.as_ref().filter(|_| !is_tombstone));

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::{Type, Value};
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{ClassifiedError, DataError};
 
 use super::super::database::{Database, Effect, Probe, Violation, Write, WriteError};
 use super::super::dialect::{Dialect, MYSQL_FAIL, Sql};
@@ -67,11 +67,11 @@ impl Statement {
         table: Arc<Table>,
         layout: Layout,
         deletes: bool,
-    ) -> Result<Self, ClassifiedError> {
+    ) -> Result<Self, DataError> {
         let (name, (keys, others)) = (table.name.to_string(), layout.names());
         let kind = |column: &&str| match table.definition.column(sql, column) {
             Some(column) => Ok(column.kind.clone()),
-            None => Err(ClassifiedError::invalid_record(format!(
+            None => Err(DataError::invalid_record(format!(
                 "table {name} has no column {column}: add or rename it with ALTER TABLE"
             ))),
         };
@@ -109,7 +109,7 @@ impl Statement {
         settings: &Settings,
         sql: Sql,
         deletes: bool,
-    ) -> Result<(), ClassifiedError> {
+    ) -> Result<(), DataError> {
         if !deletes && settings.insert_mode == InsertMode::Insert {
             return Ok(());
         }
@@ -129,7 +129,7 @@ impl Statement {
              records that are read again after a crash can also conflict with newer rows",
             keys.join(", ")
         );
-        let rejection = (!settings.conversions.allows(Loss::Key)).then(|| ClassifiedError::invalid_record(cause));
+        let rejection = (!settings.conversions.allows(Loss::Key)).then(|| DataError::invalid_record(cause));
         // The user may lack a privilege that only the probe needs.
         match database.catalog(&query, vec![Cell::Null; keys.len()]).await {
             // After a key changes from bob to Bob, the delete for bob can arrive last, or be read again.
@@ -184,7 +184,7 @@ impl Statement {
         let selects_rows = settings.insert_mode != InsertMode::Insert || settings.deletes;
         let (clock, mut originals) = (&settings.access.credentials.clock, Vec::new());
         for (index, (target, kind)) in self.columns().enumerate() {
-            let named = |cause| DataError(format!("table {}, column {}: {cause}", self.name, target.name));
+            let named = |cause| DataError::new(format!("table {}, column {}: {cause}", self.name, target.name));
             let mut to = settings.conversions.column(&self.name, &target.name);
             to.is_key = selects_rows && index < self.layout.keys.len();
             let mut cell = target.cell(record, to).map_err(named)?;
@@ -223,7 +223,7 @@ impl Statement {
         if notations::collides(&key) && (deletes || settings.insert_mode != InsertMode::Insert) {
             // This is no proof of a second row: a source that changes the scale of its key also changes the notation.
             if !settings.conversions.allows(Loss::KeyDetail) {
-                return Err(DataError(format!(
+                return Err(DataError::new(format!(
                     "table {}, column {}: the key differs from an earlier key only in its notation, so their rows \
                      would merge: use a variable-length text type, or set allow.lossy.keys=true to accept the loss",
                     self.name,
@@ -258,7 +258,7 @@ impl Statement {
     }
 
     /// The error for the operator if a write has failed on a value that AUTO_INCREMENT generated, not on the record.
-    pub(super) fn auto_increment_error(&self, write: &Write, error: &WriteError) -> Option<ClassifiedError> {
+    pub(super) fn auto_increment_error(&self, write: &Write, error: &WriteError) -> Option<DataError> {
         let (column, indexes) = self.table.definition.auto_increment.as_ref()?;
         let object = error.object.as_deref()?;
         let is_of_column = match error.violation? {
@@ -270,7 +270,7 @@ impl Statement {
         let is_given =
             values.any(|((target, _), cell)| target.name.eq_ignore_ascii_case(column) && *cell != Cell::Null);
         (is_of_column && !is_given).then(|| {
-            ClassifiedError::needs_operator(format!(
+            DataError::needs_operator(format!(
                 "table {}: AUTO_INCREMENT has run out of values for column {column}: widen it with ALTER TABLE: {}",
                 self.name, error.cause
             ))
@@ -283,14 +283,14 @@ impl Statement {
         write: &Write,
         parameter: Option<usize>,
         violation: Option<Violation>,
-        error: &ClassifiedError,
+        error: &DataError,
     ) -> DataError {
         let (table, keys) = (&self.name, self.layout.names().0.join(", "));
         let overflow = || self.types.iter().zip(&write.cells).position(|(kind, cell)| kind.overflows(cell));
         let unique = self.table.definition.unique_keys.iter().flatten().map(|(name, _)| name.as_str());
         let unique = unique.collect::<Vec<_>>().join(", ");
         let remedy = "change the column with ALTER TABLE, or the field with a transformation";
-        DataError(match (violation, parameter.or_else(overflow).and_then(|index| self.columns().nth(index))) {
+        DataError::new(match (violation, parameter.or_else(overflow).and_then(|index| self.columns().nth(index))) {
             (Some(Violation::NoUniqueKey), _) => format!(
                 "table {table} has no unique index on the key columns ({keys}): change its primary key, or pk.fields: {error}"
             ),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::super::database::{Database, Violation};
 use super::super::dialect::{Dialect, Sql};
@@ -15,7 +15,7 @@ use super::settings::Settings;
 use crate::warnings::MISSING_FIELD;
 
 /// The table with a name. PostgreSQL takes its database before the schema; no other name has three parts.
-pub(super) async fn named(database: &mut Database, name: &str) -> Result<TableName, ClassifiedError> {
+pub(super) async fn named(database: &mut Database, name: &str) -> Result<TableName, DataError> {
     let parts = TableName::parts(name);
     let is_known = match parts.as_slice() {
         [_] | [_, _] => true,
@@ -31,22 +31,18 @@ pub(super) async fn named(database: &mut Database, name: &str) -> Result<TableNa
     let cause = format!(
         "{name} is not a table in this database: specify the schema and table in table.name.format, or rename the topic with the RegexRouter transformation"
     );
-    Err(ClassifiedError::needs_operator(cause))
+    Err(DataError::needs_operator(cause))
 }
 
 /// Fails unless a table that the catalog omits is missing. MySQL's catalog also omits tables without privileges.
-pub(super) async fn confirm_missing(
-    database: &mut Database,
-    sql: Sql,
-    table: &TableName,
-) -> Result<(), ClassifiedError> {
+pub(super) async fn confirm_missing(database: &mut Database, sql: Sql, table: &TableName) -> Result<(), DataError> {
     if sql.dialect != Dialect::Mysql {
         return Ok(());
     }
     match database.execute_for_record(&format!("DELETE FROM {} WHERE 1 = 0", sql.table(table))).await {
         Err(error) if error.violation == Some(Violation::NoTable) => Ok(()),
         Err(error) => Err(error.cause),
-        Ok(()) => Err(ClassifiedError::retriable(format!("table {table} was created during the write"))),
+        Ok(()) => Err(DataError::retriable(format!("table {table} was created during the write"))),
     }
 }
 
@@ -101,7 +97,7 @@ impl Tables {
         database: &mut Database,
         sql: Sql,
         names: BTreeSet<&TableName>,
-    ) -> Result<(), ClassifiedError> {
+    ) -> Result<(), DataError> {
         let (signed, mut changed): (Vec<&TableName>, Vec<&TableName>) = names
             .into_iter()
             .partition(|name| self.cached.get(*name).is_some_and(|cached| !cached.signature.is_empty()));
@@ -131,19 +127,14 @@ impl Tables {
         database: &mut Database,
         sql: Sql,
         name: &TableName,
-    ) -> Result<Arc<Table>, ClassifiedError> {
+    ) -> Result<Arc<Table>, DataError> {
         match self.cached.get(name) {
             Some(cached) if cached.batch == self.batch => Ok(Arc::clone(&cached.table)),
             _ => self.load(database, sql, name).await,
         }
     }
 
-    async fn load(
-        &mut self,
-        database: &mut Database,
-        sql: Sql,
-        name: &TableName,
-    ) -> Result<Arc<Table>, ClassifiedError> {
+    async fn load(&mut self, database: &mut Database, sql: Sql, name: &TableName) -> Result<Arc<Table>, DataError> {
         let (definition, signature) = Definition::read(database, sql, name).await?;
         let table = match self.cached.remove(name) {
             Some(cached) if cached.table.definition == definition => cached.table,
@@ -169,7 +160,7 @@ impl Tables {
         settings: &Settings,
         table: &TableName,
         layout: &Layout,
-    ) -> Result<Arc<Table>, ClassifiedError> {
+    ) -> Result<Arc<Table>, DataError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let mut current = self.current(database, sql, table).await?;
         if !current.exists() {
@@ -185,14 +176,14 @@ impl Tables {
         let remedy = "add or rename the column with ALTER TABLE";
         if !settings.evolves {
             let cause = format!("table {table} has no column {names}, and auto.evolve is false: {remedy}");
-            return Err(ClassifiedError::invalid_record(cause));
+            return Err(DataError::invalid_record(cause));
         }
         if let Some(required) = missing.iter().find(|t| !t.schema.is_optional && t.schema.default.is_none()) {
             let name = &required.name;
             let cause = format!(
                 "cannot add column {name} to table {table}: the field is not optional and has no default: {remedy}"
             );
-            return Err(ClassifiedError::invalid_record(cause));
+            return Err(DataError::invalid_record(cause));
         }
         // A new field in place of an old one suggests a rename, even if this task has not seen the old schema.
         for column in &current.definition.columns {
@@ -203,7 +194,7 @@ impl Tables {
         for target in missing {
             let statement = sql
                 .add(table, &target.name, &target.schema)
-                .map_err(|cause| ClassifiedError::invalid_record(format!("table {table}, {cause}")))?;
+                .map_err(|cause| DataError::invalid_record(format!("table {table}, {cause}")))?;
             tracing::info!(statement, "adding a column");
             let is_added = |table: &Table| table.definition.column(sql, &target.name).is_some();
             current = self.change(database, sql, table, &statement, is_added).await?;
@@ -218,15 +209,14 @@ impl Tables {
         sql: Sql,
         table: &TableName,
         layout: &Layout,
-    ) -> Result<Arc<Table>, ClassifiedError> {
+    ) -> Result<Arc<Table>, DataError> {
         if !settings.creates {
-            return Err(ClassifiedError::needs_operator(format!("table {table} is missing, and auto.create is false")));
+            return Err(DataError::needs_operator(format!("table {table} is missing, and auto.create is false")));
         }
         let collation = catalog::key_collation(database, table).await?;
         let columns: Vec<_> = layout.keys.iter().chain(&layout.others).map(|t| (t.name.as_str(), &*t.schema)).collect();
         let statement = sql.create(table, &columns, &layout.names().0, collation.as_deref());
-        let statement =
-            statement.map_err(|cause| ClassifiedError::invalid_record(format!("table {table}, {cause}")))?;
+        let statement = statement.map_err(|cause| DataError::invalid_record(format!("table {table}, {cause}")))?;
         tracing::info!(statement, "creating a table");
         self.change(database, sql, table, &statement, Table::exists).await
     }
@@ -240,14 +230,14 @@ impl Tables {
         table: &TableName,
         statement: &str,
         is_done: impl Fn(&Table) -> bool,
-    ) -> Result<Arc<Table>, ClassifiedError> {
+    ) -> Result<Arc<Table>, DataError> {
         let outcome = database.execute_for_record(statement).await.map_err(|error| error.cause);
         let changed = self.load(database, sql, table).await?;
         match outcome {
             Err(error) if !is_done(&changed) => {
                 let message =
                     format!("table {table}: {error}: create or alter the table manually instead of: {statement}");
-                Err(if error.is_retriable() { error } else { ClassifiedError { message, ..error } })
+                Err(if error.is_retriable() { error } else { DataError { message, ..error } })
             }
             _ => Ok(changed),
         }

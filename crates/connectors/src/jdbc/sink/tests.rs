@@ -169,7 +169,7 @@ fn a_name_with_a_database_before_the_schema_is_no_other_table() {
         for name in ["copy.main.${topic}", "copy.shop.main.${topic}"] {
             let mut task = shop.task(&own(name));
             let error = task.put(batch([record(0, Data::NULL, order(1, "new"))])).await.unwrap_err();
-            assert!(error.cause().0.contains("is not a table in this database"), "{name}");
+            assert!(error.cause().message.contains("is not a table in this database"), "{name}");
         }
         assert!(shop.rows("SELECT name FROM sqlite_schema").await.is_empty());
         shop.task(&own("main.${topic}")).put(batch([record(0, Data::NULL, order(1, "new"))])).await.unwrap();
@@ -235,7 +235,7 @@ fn a_record_waits_for_its_parent_row_and_violations_name_a_remedy() {
         for (state, remedy) in [("lost", "drop the foreign key"), ("new", "no unique index other")] {
             let mut task = task("2").await;
             let errant = task.put(batch([record(2, key(3), order(3, state))])).await.unwrap().rejected;
-            assert!(errant[0].cause.0.contains(remedy), "{state}");
+            assert!(errant[0].cause.message.contains(remedy), "{state}");
         }
     });
 }
@@ -303,11 +303,11 @@ fn an_error_about_the_table_rejects_no_record() {
         let records = || vec![record(0, key(1), order(1, "new"))];
         let mut task = shop.task(&[tolerant]);
         let error = task.put(batch(records())).await.unwrap_err();
-        assert!(error.cause().0.contains("auto.create is false"));
+        assert!(error.cause().message.contains("auto.create is false"));
         assert!(error.is_retriable());
         task.connected().await.unwrap().execute("CREATE TABLE orders (id INT, state TEXT)").await.unwrap();
         let error = shop.task(&[&UPSERT[..], &[tolerant]].concat()).put(batch(records())).await.unwrap_err();
-        assert!(error.cause().0.contains("no unique index"), "{error}");
+        assert!(error.cause().message.contains("no unique index"), "{error}");
         task.put(batch(records())).await.unwrap();
         task.connected().await.unwrap().execute("DROP TABLE orders").await.unwrap();
         let error = task.put(batch(records())).await.unwrap_err();

@@ -118,7 +118,7 @@ mod tests {
         let mapping = |text: &str| Mapping::new(&config(&[(TIMESTAMP_MAPPING.name, text)]), &TIMESTAMP_MAPPING);
         let columns = |text: &str| {
             let columns = mapping(text).unwrap().of(&TableName::parse("shop.orders")).map(<[String]>::to_vec);
-            columns.map(|columns| columns.join(" ")).map_err(|error| error.0)
+            columns.map(|columns| columns.join(" ")).map_err(|error| error.message)
         };
         assert_eq!(columns(r"shop\..*:[changed|created]").as_deref(), Ok("changed created"));
         assert_eq!(columns("other:x, shop.orders:at").as_deref(), Ok("at"));

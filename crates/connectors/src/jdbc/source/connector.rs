@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
-use ottla_connect_api::{ClassifiedError, DataError, Work};
+use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use super::super::dialect::Dialect;
@@ -57,7 +57,7 @@ impl JdbcTables {
         Ok(tables)
     }
 
-    async fn all(&self, schemas: &str, types: &[String]) -> Result<Vec<TableName>, ClassifiedError> {
+    async fn all(&self, schemas: &str, types: &[String]) -> Result<Vec<TableName>, DataError> {
         let mut database = self.access.connect().await?;
         let kinds = |names: &[(&str, &str)]| {
             let wanted = names.iter().filter(|(name, _)| types.iter().any(|kind| kind == name));

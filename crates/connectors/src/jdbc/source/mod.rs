@@ -17,7 +17,7 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record};
 use ottla_connect_api::warnings::diagnostics;
-use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::task::{self, AbortOnDrop};
 use ottla_env::time;
 
@@ -48,7 +48,7 @@ struct Running {
 struct Started {
     reader: Reader,
     database: Option<Database>,
-    outcome: Result<(Arc<Fields>, Selected), ClassifiedError>,
+    outcome: Result<(Arc<Fields>, Selected), DataError>,
 }
 
 /// Reads the rows of tables, or of a query, that are new since the last time.
@@ -156,10 +156,10 @@ impl JdbcSourceTask {
     }
 
     /// Asks a database again later that is out of reach or busy.
-    fn postpone(&mut self, mut reader: Reader, error: ClassifiedError) -> Result<(), DataError> {
+    fn postpone(&mut self, mut reader: Reader, error: DataError) -> Result<(), DataError> {
         self.database = None;
         if !error.is_retriable() {
-            return Err(error.into());
+            return Err(error);
         }
         reader.has_failed = true;
         self.health.blocked(&error);

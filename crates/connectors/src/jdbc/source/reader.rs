@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 
 use super::super::database::{Column, Database, Kind, Selected};
@@ -80,7 +80,7 @@ impl Reader {
         database: &mut Database,
         settings: &Settings,
         offsets: &dyn OffsetReader,
-    ) -> Result<(Arc<Fields>, Selected), ClassifiedError> {
+    ) -> Result<(Arc<Fields>, Selected), DataError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let position = match self.position {
             Some(position) => position,
@@ -108,9 +108,9 @@ impl Reader {
         database: &mut Database,
         settings: &Settings,
         position: Position,
-    ) -> Result<Selected, ClassifiedError> {
+    ) -> Result<Selected, DataError> {
         let dialect = database.dialect();
-        let suffix = Suffix::new(&settings.suffix, dialect).map_err(ClassifiedError::needs_operator)?;
+        let suffix = Suffix::new(&settings.suffix, dialect).map_err(DataError::needs_operator)?;
         let until = match settings.mode.has_timestamp {
             true => Some(now(database, settings, self.is_local).await? - delay_us(settings)),
             false => None,
@@ -153,7 +153,7 @@ impl Reader {
         settings: &Settings,
         condition: impl Fn(&Self, Sql) -> (String, Vec<Cell>),
         suffix: &str,
-    ) -> Result<Selected, ClassifiedError> {
+    ) -> Result<Selected, DataError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let columns: Vec<&str> = self.number.iter().chain(&self.timestamps).map(String::as_str).collect();
         let is_qualified = columns.iter().any(|column| column.contains('.'));
@@ -176,11 +176,7 @@ impl Reader {
                 Err(error) => causes.push(format!("{error} in: {}", statement.trim_end())),
             }
         }
-        Err(ClassifiedError::needs_operator(format!(
-            "the query for topic {} failed: {}",
-            self.topic,
-            causes.join("; ")
-        )))
+        Err(DataError::needs_operator(format!("the query for topic {} failed: {}", self.topic, causes.join("; "))))
     }
 
     /// Fails unless a row is after the position, and not before the `previous` row of its result.
@@ -215,7 +211,7 @@ impl Reader {
             return Ok(());
         }
         let columns = self.timestamps.iter().chain(&self.number).map(String::as_str).collect::<Vec<_>>().join(", ");
-        Err(DataError(format!(
+        Err(DataError::new(format!(
             "the query for topic {} returned a row out of order or a second time, so rows could be lost or repeated: \
              make sure that its result has exactly one column with each of these names, and that its values do not \
              change during the query: {columns}",
@@ -254,7 +250,7 @@ impl Reader {
     }
 
     /// Finds the column with growing numbers, and checks that the columns of the position are never null.
-    async fn inspect(&mut self, database: &mut Database, sql: Sql, settings: &Settings) -> Result<(), ClassifiedError> {
+    async fn inspect(&mut self, database: &mut Database, sql: Sql, settings: &Settings) -> Result<(), DataError> {
         if self.table.is_none() || settings.mode.is_bulk() {
             return Ok(());
         }
@@ -274,12 +270,12 @@ impl Reader {
             let column = find(name).ok_or_else(|| DataError::new(format!("table {table} has no column {name}")))?;
             let is_number = self.number.as_ref() == Some(name);
             if settings.validates && is_number && column.is_optional {
-                return Err(nullable(table, name).into());
+                return Err(nullable(table, name));
             }
             is_dated |= !is_number && !column.is_optional;
         }
         match timestamps.clone().next() {
-            Some(name) if settings.validates && !is_dated => Err(nullable(table, name).into()),
+            Some(name) if settings.validates && !is_dated => Err(nullable(table, name)),
             _ => Ok(()),
         }
     }
@@ -324,7 +320,7 @@ impl Reader {
         database: &mut Database,
         settings: &Settings,
         offsets: &dyn OffsetReader,
-    ) -> Result<Position, ClassifiedError> {
+    ) -> Result<Position, DataError> {
         for partition in self.partitions(settings) {
             if let Some(stored) = offsets.offset(&partition).await? {
                 let position = Position::read(&stored);
@@ -349,7 +345,7 @@ impl Reader {
         database: &mut Database,
         settings: &Settings,
         position: Position,
-    ) -> Result<Position, ClassifiedError> {
+    ) -> Result<Position, DataError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let Some(ours) = position.timestamp else { return Ok(position) };
         if sql.dialect != Dialect::Mysql || !settings.access.credentials.clock.is_utc() {
@@ -507,7 +503,7 @@ fn is_local(timestamps: &[String], columns: &[Column]) -> bool {
 }
 
 /// The first value that a query with one parameter finds.
-async fn first(database: &mut Database, sql: &str, parameter: Cell) -> Result<Option<Cell>, ClassifiedError> {
+async fn first(database: &mut Database, sql: &str, parameter: Cell) -> Result<Option<Cell>, DataError> {
     let mut rows = database.select(sql, vec![parameter]).await?.rows;
     let mut found = None;
     while let Some(row) = rows.next().await {
@@ -517,7 +513,7 @@ async fn first(database: &mut Database, sql: &str, parameter: Cell) -> Result<Op
 }
 
 /// The present by the clock of the database, in microseconds since 1970: in UTC, or in the time zone of the server.
-async fn now(database: &mut Database, settings: &Settings, is_local: bool) -> Result<i64, ClassifiedError> {
+async fn now(database: &mut Database, settings: &Settings, is_local: bool) -> Result<i64, DataError> {
     if database.dialect() == Dialect::Mysql && !settings.access.credentials.clock.is_utc() {
         // The clock of the columns, which the connection reads in their time zone.
         if let Some(Cell::Timestamp(now)) =
@@ -537,5 +533,5 @@ async fn now(database: &mut Database, settings: &Settings, is_local: bool) -> Re
     };
     let rows = database.texts(sql, Vec::new()).await?;
     let now = rows.into_iter().flatten().next().and_then(|now| now.parse().ok());
-    now.ok_or_else(|| DataError::new("the database did not return its current time").into())
+    now.ok_or_else(|| DataError::new("the database did not return its current time"))
 }

@@ -200,7 +200,7 @@ fn an_outage_lasts_until_the_query_succeeds() {
         let mut task =
             shop.task(&[("mode", "bulk"), ("query", "SELECT id FROM t"), ("connection.backoff.ms", "0")], &[]);
         let reader = task.idle.remove(0);
-        task.postpone(reader, ClassifiedError::retriable("connection refused")).unwrap();
+        task.postpone(reader, DataError::retriable("connection refused")).unwrap();
         assert!(task.health().outage().unwrap().1.contains("connection refused"));
         assert_eq!(task.poll().await, Ok(Vec::new()));
         assert_eq!((task.health().outage(), task.health().awaited()), (None, None));
@@ -237,6 +237,6 @@ fn a_row_that_is_not_after_the_position_fails_the_task() {
         let query = ("query", "SELECT id AS \"o.id\" FROM orders o, (SELECT 9 AS \"o.id\")");
         let mut task = shop.task(&[("mode", "incrementing"), ("incrementing.column.name", "o.id"), query], &[]);
         assert_eq!(ids(&task.poll().await.unwrap()), [1, 2]);
-        assert!(task.poll().await.unwrap_err().0.contains("a second time"));
+        assert!(task.poll().await.unwrap_err().message.contains("a second time"));
     });
 }

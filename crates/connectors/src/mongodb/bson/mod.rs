@@ -32,7 +32,7 @@ impl BsonError {
 
 impl From<BsonError> for ottla_connect_api::DataError {
     fn from(error: BsonError) -> Self {
-        Self(error.0)
+        Self::new(error.0)
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 
 use mongodb::error::{Error, ErrorKind};
-use ottla_connect_api::{ClassifiedError, DataError};
+use ottla_connect_api::DataError;
 
 use crate::database::server_error;
 use crate::mongodb::bson::{Bson, BsonError, Document};
@@ -13,7 +13,7 @@ use crate::mongodb::bson::{Bson, BsonError, Document};
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{cause}")]
 pub(in crate::mongodb) struct MongoError {
-    pub(in crate::mongodb) cause: ClassifiedError,
+    pub(in crate::mongodb) cause: DataError,
     /// MongoDB's number of the error; 0 if the server has sent none.
     pub(in crate::mongodb) code: i64,
     /// The time of the answer in the server's log.
@@ -37,11 +37,11 @@ const SHARD_KEY_NOT_FOUND: i64 = 61;
 
 impl MongoError {
     pub(in crate::mongodb) fn retriable(cause: impl Display) -> Self {
-        ClassifiedError::retriable(cause).into()
+        DataError::retriable(cause).into()
     }
 
     pub(in crate::mongodb) fn needs_operator(cause: impl Display) -> Self {
-        ClassifiedError::needs_operator(cause).into()
+        DataError::needs_operator(cause).into()
     }
 
     pub(in crate::mongodb) fn is_retriable(&self) -> bool {
@@ -49,12 +49,12 @@ impl MongoError {
     }
 
     /// Classifies an element of `writeErrors`.
-    pub(in crate::mongodb) fn of_write(error: &Document, is_insert: bool) -> ClassifiedError {
+    pub(in crate::mongodb) fn of_write(error: &Document, is_insert: bool) -> DataError {
         let Self { cause, code, .. } = Self::told(error);
         // The connector's configuration determines whether the filter of an update or delete has the shard key.
         let is_of_filter = code == SHARD_KEY_NOT_FOUND && !is_insert && !cause.message.contains("cannot contain array");
         if INVALID_DOCUMENT.contains(&code) && !is_of_filter && !cause.is_retriable() {
-            ClassifiedError::invalid_record(cause)
+            DataError::invalid_record(cause)
         } else {
             cause
         }
@@ -100,15 +100,15 @@ impl MongoError {
     }
 }
 
-impl From<ClassifiedError> for MongoError {
-    fn from(cause: ClassifiedError) -> Self {
+impl From<DataError> for MongoError {
+    fn from(cause: DataError) -> Self {
         Self { cause, code: 0, at: None }
     }
 }
 
 impl From<io::Error> for MongoError {
     fn from(error: io::Error) -> Self {
-        ClassifiedError::from(error).into()
+        DataError::from(error).into()
     }
 }
 
@@ -126,7 +126,7 @@ impl From<BsonError> for MongoError {
 
 impl From<MongoError> for DataError {
     fn from(error: MongoError) -> Self {
-        error.cause.into()
+        error.cause
     }
 }
 

@@ -234,7 +234,7 @@ impl Relay {
             advertised.iter().find(|(_, name)| *name == host).map(|(seed, _)| seed.clone())
         };
         if let (None, Some(guard)) = (&seed, &self.guard) {
-            guard.check(&host.name, host.port).await.map_err(|refused| MongoError::needs_operator(refused.0))?;
+            guard.check(&host.name, host.port).await.map_err(|refused| MongoError::needs_operator(refused.message))?;
         }
         self.connect(seed.as_ref().unwrap_or(host)).await
     }

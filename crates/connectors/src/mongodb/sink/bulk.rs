@@ -28,7 +28,7 @@ fn statement(record: u64, model: Model, limits: Limits) -> Result<(Head, RawDocu
     let checked = |document: Document| {
         let length = document.to_bytes()?.len();
         let cause =
-            || DataError(format!("the document is {length} bytes, but the MongoDB limit is {}", limits.document));
+            || DataError::new(format!("the document is {length} bytes, but the MongoDB limit is {}", limits.document));
         if length > limits.document { Err(cause()) } else { Ok(document) }
     };
     let update = |filter: Document, update: Document, upserts: bool| -> Result<RawDocumentBuf, BsonError> {
@@ -113,8 +113,8 @@ fn note(answer: &Document, heads: &[Head], refused: &mut Vec<(u64, DataError)>) 
         last = error.get("index").and_then(Bson::as_i64).and_then(|place| usize::try_from(place).ok());
         let head = last.and_then(|place| heads.get(place)).filter(|_| failure.is_invalid_record());
         match head {
-            Some(head) => refused.push((head.record, failure.into())),
-            None => return Err(failure.into()),
+            Some(head) => refused.push((head.record, failure)),
+            None => return Err(failure),
         }
     }
     Ok(last)

@@ -28,9 +28,7 @@ impl Side {
     fn get(&mut self, name: &str) -> Result<Option<&mut Document>, DataError> {
         if let Self::Data(data) = self {
             let document = document(std::mem::replace(data, Data::NULL));
-            *self = Self::Document(
-                document.map_err(|DataError(cause)| DataError(format!("the record's {name}: {cause}")))?,
-            );
+            *self = Self::Document(document.map_err(|error| error.context(format_args!("the record's {name}")))?);
         }
         Ok(if let Self::Document(document) = self { Some(document) } else { None })
     }
@@ -131,7 +129,7 @@ fn bson(schema: Option<&Schema>, value: Value) -> Result<Bson, DataError> {
             }
             let field = |(field, value): (&ottla_connect_api::data::Field, Value)| {
                 let value = bson(Some(&field.schema), value);
-                let value = value.map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
+                let value = value.map_err(|error| error.context(&field.name))?;
                 Ok::<_, DataError>((field.name.clone(), value))
             };
             Bson::Document(Document(fields.iter().zip(values).map(field).collect::<Result<_, _>>()?))

@@ -66,9 +66,11 @@ impl Renames {
             Self::ByRegex(renames) => {
                 let mut name = name.to_owned();
                 for (paths, part, new) in renames {
-                    if paths.is_match(&path)? {
-                        name =
-                            part.search(&name, |regex, name| regex.try_replacen(name, 0, new.as_str()))?.into_owned();
+                    if paths.is_match(&path).map_err(DataError::new)? {
+                        name = part
+                            .search(&name, |regex, name| regex.try_replacen(name, 0, new.as_str()))
+                            .map_err(DataError::new)?
+                            .into_owned();
                     }
                 }
                 name
@@ -150,7 +152,7 @@ mod tests {
         let mapping = r#"[{"oldName": "value.a", "newName": "b"}, {"oldName": "value.b.c", "newName": "d"}]"#;
         let by_path = Renames::by_path(mapping).unwrap();
         assert_eq!(renamed(&by_path, "{a: {c: 1}, x: 2}"), Ok(r#"{"x": 2, "b": {"d": 1}}"#.to_owned()));
-        assert!(renamed(&by_path, "{a: 1, b: 2}").unwrap_err().0.contains("named b"), "no field is lost");
+        assert!(renamed(&by_path, "{a: 1, b: 2}").unwrap_err().message.contains("named b"), "no field is lost");
         let regex = r#"[{"regexp": "^value\..*my.*$", "pattern": "my(.)", "replace": "$1_\$"}]"#;
         let by_regex = Renames::by_regex(regex).unwrap();
         assert_eq!(renamed(&by_regex, "{myA: 1, other: 2}"), Ok(r#"{"other": 2, "A_$": 1}"#.to_owned()));

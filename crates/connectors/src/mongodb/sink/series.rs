@@ -38,7 +38,7 @@ impl Series {
         match client.read(&namespace.database, &self.create(&namespace.collection)).await {
             Ok(_) => {}
             Err(MongoError { code: EXISTS, .. }) => self.check(client, namespace).await?,
-            Err(failure) => return Err(DataError(format!("failed to create {namespace}: {failure}"))),
+            Err(failure) => return Err(DataError::new(format!("failed to create {namespace}: {failure}"))),
         }
         known.insert(namespace.clone());
         Ok(())
@@ -64,7 +64,7 @@ impl Series {
         if kind == Some("timeseries") {
             return Ok(());
         }
-        Err(DataError(format!(
+        Err(DataError::new(format!(
             "{namespace} exists, but is not a time series collection as timeseries.timefield requires"
         )))
     }

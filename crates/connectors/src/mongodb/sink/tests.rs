@@ -98,8 +98,8 @@ fn a_record_without_a_value_deletes_a_document() {
     };
     assert_eq!(deletes("FullKeyStrategy", "{k: 1}").unwrap(), r#"delete {"_id": {"$eq": {"k": 1}}}"#);
     assert_eq!(deletes("ProvidedInKeyStrategy", "{_id: 1}").unwrap(), r#"delete {"_id": 1}"#);
-    assert!(done(&[], "{k: 1}", "").unwrap_err().0.contains("delete.on.null.values"));
-    assert!(done(&[], "", "").unwrap_err().0.contains("neither"));
+    assert!(done(&[], "{k: 1}", "").unwrap_err().message.contains("delete.on.null.values"));
+    assert!(done(&[], "", "").unwrap_err().message.contains("neither"));
 }
 
 #[test]
@@ -108,10 +108,10 @@ fn values_of_records_are_no_operators() {
     let deletes = [("delete.on.null.values", "true"), ("document.id.strategy", id.as_str())];
     let all = done(&deletes, r#"{"_id": {"$gt": ""}}"#, "").unwrap();
     assert_eq!(all, r#"delete {"_id": {"$eq": {"$gt": ""}}}"#, "it deletes no other document");
-    assert!(done(&[], "", r#"{"$set": {"a": 1}}"#).unwrap_err().0.contains("$set"));
+    assert!(done(&[], "", r#"{"$set": {"a": 1}}"#).unwrap_err().message.contains("$set"));
     let handler = format!("{CHANGES}mongodb.ChangeStreamHandler");
     let change = r#"{"operationType": "delete", "documentKey": {"$where": "true"}}"#;
-    assert!(done(&[("change.data.capture.handler", &handler)], "", change).unwrap_err().0.contains("$where"));
+    assert!(done(&[("change.data.capture.handler", &handler)], "", change).unwrap_err().message.contains("$where"));
 }
 
 #[test]
@@ -130,8 +130,10 @@ fn changes_of_mongodb_are_repeated() {
         r#"update {"_id": 1} {"$set": {"a": 1}, "$unset": {"b": ""}, "$push": {"c": {"$each": [], "$slice": 2}}}"#
     );
     let update = "updateDescription: {updatedFields: {'c.0': 1}, removedFields: [], truncatedArrays: [";
-    assert!(of("update", &format!("{update}{{field: 'c', newSize: 2}}]}}")).unwrap_err().0.contains("updateLookup"));
-    assert!(of("update", "updateDescription: {updatedFields: {}, moved: 1}").unwrap_err().0.contains("moved"));
+    assert!(
+        of("update", &format!("{update}{{field: 'c', newSize: 2}}]}}")).unwrap_err().message.contains("updateLookup")
+    );
+    assert!(of("update", "updateDescription: {updatedFields: {}, moved: 1}").unwrap_err().message.contains("moved"));
     assert!(change("{a: 1}").is_err());
 }
 

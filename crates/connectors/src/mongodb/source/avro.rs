@@ -47,7 +47,8 @@ impl Adopter<'_> {
         };
         if let Some(default) = default {
             let value = value(&schema.kind, default);
-            schema.default = Some(value.ok_or_else(|| DataError(format!("the default {default} has the wrong type")))?);
+            schema.default =
+                Some(value.ok_or_else(|| DataError::new(format!("the default {default} has the wrong type")))?);
         }
         Ok(schema)
     }
@@ -67,15 +68,18 @@ impl Adopter<'_> {
         let named = self.avro.named_type(id);
         let Definition::Record { fields, .. } = &named.definition else {
             let kind = named.definition.kind_name();
-            return Err(DataError(format!("{}: the type {kind} is not supported: use string or bytes", named.name)));
+            return Err(DataError::new(format!(
+                "{}: the type {kind} is not supported: use string or bytes",
+                named.name
+            )));
         };
         if self.open.contains(&id) {
-            return Err(DataError(format!("{} is recursive", named.name)));
+            return Err(DataError::new(format!("{} is recursive", named.name)));
         }
         self.open.push(id);
         let field = |field: &ottla_schemas::avro::types::Field| {
             let schema = self.schema(&field.field_type, field.default.as_ref());
-            let schema = schema.map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
+            let schema = schema.map_err(|error| error.context(&field.name))?;
             Ok::<_, DataError>(Field { name: field.name.clone(), schema: schema.into() })
         };
         let fields = fields.iter().map(field).collect::<Result<_, _>>()?;
@@ -131,7 +135,7 @@ mod tests {
         ] {
             let text = format!(r#"{{"type": "record", "name": "r", "fields": [{{"name": "f", "type": {kind}}}]}}"#);
             let refused = adopt(&text).unwrap_err();
-            assert!(refused.0.contains(cause), "{refused}");
+            assert!(refused.message.contains(cause), "{refused}");
         }
         assert!(adopt(r#""string""#).is_err());
     }

@@ -9,8 +9,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::OffsetReader;
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time::{self, Instant};
 
 use super::copy::Copier;
@@ -131,13 +131,13 @@ pub(super) async fn capture(
         CaptureError::Closed => Ok(()),
         CaptureError::Failed(failure) if LOST.contains(&failure.code) => {
             work.output.need_user();
-            Err(DataError(format!("{failure}: {LOST_ADVICE}")))
+            Err(DataError::new(format!("{failure}: {LOST_ADVICE}")))
         }
         CaptureError::Failed(failure)
             if failure.code == TOO_LARGE || (work.splits && failure.code == UNKNOWN_STAGE) =>
         {
             work.output.need_user();
-            Err(DataError(format!("{failure}: {TOO_LARGE_ADVICE}")))
+            Err(DataError::new(format!("{failure}: {TOO_LARGE_ADVICE}")))
         }
         CaptureError::Failed(failure) => Err(failure.into()),
         CaptureError::Data(error) => Err(error),
@@ -201,7 +201,7 @@ impl Work {
                 }
                 // The client has looked for a server for long enough.
                 Err(error) => {
-                    let cause = ClassifiedError::needs_operator(&error);
+                    let cause = DataError::needs_operator(&error);
                     return Err(MongoError { cause, ..error }.into());
                 }
             }

@@ -66,7 +66,12 @@ impl Copier {
                 let is_internal = name.starts_with("system.") && settings.collection.is_none();
                 let full = format!("{database}.{name}");
                 Ok::<_, DataError>(
-                    !is_internal && existing.names.as_ref().map_or(Ok(true), |regex| regex.is_match(&full))?,
+                    !is_internal
+                        && existing
+                            .names
+                            .as_ref()
+                            .map_or(Ok(true), |regex| regex.is_match(&full))
+                            .map_err(DataError::new)?,
                 )
             };
             left.extend(try_filter(collections, is_wanted)?.into_iter().map(|name| (database.clone(), name)));

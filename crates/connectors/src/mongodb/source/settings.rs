@@ -158,7 +158,7 @@ fn formats(config: &Config) -> Result<(Format, Format), InvalidConfig> {
             "schema" if infers => Format::Inferred(Vec::new(), style),
             "schema" => {
                 let text = optional(config.string(schema)?).unwrap_or_else(|| default.to_owned());
-                let schema = adopt(&text).map_err(|error| config.invalid(schema, error.0))?;
+                let schema = adopt(&text).map_err(|error| config.invalid(schema, error.message))?;
                 Format::Struct(schema.into(), style)
             }
             _ => Format::json(style),

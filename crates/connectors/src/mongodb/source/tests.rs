@@ -59,7 +59,7 @@ fn schemas_make_structs() {
     let settings = Settings::new(&config(&own)).unwrap();
     let event = Document::from_json(INSERT).unwrap();
     let refused = Maker::new(settings.records, false).record(&event).unwrap_err();
-    assert!(refused.0.contains("n: "), "2.5 is no whole number: {refused}");
+    assert!(refused.message.contains("n: "), "2.5 is no whole number: {refused}");
     let tolerant = [&own[..], &[("errors.tolerance", "all")]].concat();
     assert_eq!(published(&tolerant, INSERT), None);
     let letters = [&tolerant[..], &[("errors.deadletterqueue.topic.name", "refused")]].concat();

@@ -74,7 +74,7 @@ impl Topics {
             None => self.by_name.get(database).map(|topic| joined(topic)),
         };
         for (regex, topic) in &self.by_regex {
-            if name.is_none() && regex.is_match(&namespace)? {
+            if name.is_none() && regex.is_match(&namespace).map_err(DataError::new)? {
                 name = Some(self.filled(topic, database, collection));
             }
         }

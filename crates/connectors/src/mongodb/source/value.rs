@@ -14,7 +14,7 @@ use crate::warnings;
 pub(super) fn value(schema: &Schema, bson: &Bson, style: Style) -> Result<Value, DataError> {
     let other = || {
         let types = (bson.type_name(), schema.kind.name());
-        DataError(format!("a value of type {} cannot be converted to {}", types.0, types.1))
+        DataError::new(format!("a value of type {} cannot be converted to {}", types.0, types.1))
     };
     if schema.is_optional && *bson == Bson::Null {
         return Ok(Value::Null);
@@ -55,12 +55,10 @@ pub(super) fn value(schema: &Schema, bson: &Bson, style: Style) -> Result<Value,
 fn member(field: &Field, document: &Document, style: Style) -> Result<Value, DataError> {
     let Field { name, schema } = field;
     match (document.look_up(name), &schema.default) {
-        (Some(found), _) => {
-            value(schema, found, style).map_err(|DataError(cause)| DataError(format!("{name}: {cause}")))
-        }
+        (Some(found), _) => value(schema, found, style).map_err(|error| error.context(name)),
         (None, Some(default)) => Ok(default.clone()),
         (None, None) if schema.is_optional => Ok(Value::Null),
-        (None, None) => Err(DataError(format!("the document has no field {name}"))),
+        (None, None) => Err(DataError::new(format!("the document has no field {name}"))),
     }
 }
 

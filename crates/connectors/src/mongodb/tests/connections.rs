@@ -56,7 +56,7 @@ fn tasks_discover_members_and_outlive_the_only_configured_host() {
         let uri = format!("mongodb://{secondary}/?tls=true&replicaSet=rs&serverSelectionTimeoutMS=0");
         let mut writer = sink_with(&servers, &[("connection.uri", &uri)], &mut guarded(NamedOnly));
         let refused = writer.put(batch(orders(0..1))).await.unwrap_err();
-        assert!(refused.cause().0.contains("is not allowed"), "{refused}");
+        assert!(refused.cause().message.contains("is not allowed"), "{refused}");
     });
 }
 
@@ -80,7 +80,7 @@ fn certificates_are_verified_as_the_connection_string_says() {
             let mut task = sink_with(&server, &own, &mut guarded(NamedOnly));
             match (task.put(batch(orders(0..1))).await, cause) {
                 (Ok(_), None) => {}
-                (Err(error), Some(cause)) if error.cause().0.contains(cause) => {}
+                (Err(error), Some(cause)) if error.cause().message.contains(cause) => {}
                 (outcome, _) => panic!("{uri}: {outcome:?}"),
             }
         }
@@ -241,6 +241,9 @@ fn srv_and_txt_records_name_the_hosts_and_the_options() {
         reader.stop().await;
         let mut writer = sink_with(&server, &[uri], &mut guarded(NamedOnly));
         let refused = writer.put(batch(orders(0..1))).await.unwrap_err();
-        assert!(refused.cause().0.contains("is not allowed") && !refused.cause().0.contains('²'), "{refused}");
+        assert!(
+            refused.cause().message.contains("is not allowed") && !refused.cause().message.contains('²'),
+            "{refused}"
+        );
     });
 }

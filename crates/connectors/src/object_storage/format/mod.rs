@@ -65,7 +65,7 @@ impl Format {
                 let decimals = config.string(&keys::JSON_DECIMALS)?;
                 let options = [("schemas.enable", "false"), ("decimal.format", &decimals)];
                 let options = Config(options.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-                let converter = JsonConverter::new(&options).map_err(|error| config.invalid(class, error.0))?;
+                let converter = JsonConverter::new(&options).map_err(|error| config.invalid(class, error.message))?;
                 Self::Json { converter: Arc::new(converter), gzip: gzip()? }
             }
             "ByteArrayFormat" => Self::Bytes {

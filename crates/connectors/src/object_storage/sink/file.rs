@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::{Schema, Value};
-use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_object_store::path::Path;
 use ottla_object_store::{Error, ObjectStore, ObjectWriter};
 
@@ -22,7 +22,7 @@ pub(super) enum UploadError {
     /// Its records cannot be encoded, or its name belongs to a file with other records.
     Content(DataError),
     /// The store has refused the file, or cannot be reached.
-    Store(ClassifiedError),
+    Store(DataError),
 }
 
 impl From<DataError> for UploadError {

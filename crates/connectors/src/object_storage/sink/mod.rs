@@ -106,7 +106,7 @@ impl ObjectTask {
             let is_repeated = self.failures.insert(id.clone(), offset) == Some(offset);
             // The first error can also mean that the store has dropped an upload that took too long.
             if is_repeated && !cause.is_retriable() {
-                return Err(cause.into());
+                return Err(cause);
             }
             self.health.blocked(&cause);
             let (topic, number) = id;
@@ -218,11 +218,11 @@ impl Sink for ObjectTask {
             for (_, partition) in self.partitions.iter_mut().filter(|(id, _)| id.0 == topic) {
                 let cause = match partition.finish(&self.target).await {
                     Ok(()) => continue,
-                    Err(UploadError::Content(cause)) => cause.0,
+                    Err(UploadError::Content(cause)) => cause.message,
                     Err(UploadError::Store(cause)) => cause.to_string(),
                 };
                 let cause = format!("the last records of the deleted topic {topic} were not written: {cause}");
-                return Err(SinkError::Retriable(DataError(cause)));
+                return Err(SinkError::Retriable(DataError::new(cause)));
             }
             Ok(())
         })

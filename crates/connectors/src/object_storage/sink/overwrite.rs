@@ -104,7 +104,7 @@ impl Overwrites {
         match found {
             Existing::File(Some(other)) if conflicts(&other, origin, first_offset) => {
                 writer.abort().await;
-                return Err(UploadError::Content(DataError(format!(
+                return Err(UploadError::Content(DataError::new(format!(
                     "refusing to overwrite {path}, which is from another connector or topic, or begins with another \
                      record ({other} instead of {origin}): use another topics.dir"
                 ))));

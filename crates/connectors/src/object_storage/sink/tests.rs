@@ -234,7 +234,7 @@ fn parquet_has_columns_of_nested_fields() {
     let (outcome, _) = put(directory.path(), &parquet, records);
     let errant = outcome.unwrap();
     assert_eq!((errant.len(), errant[0].place), (1, 1));
-    assert!(errant[0].cause.0.starts_with("price: "), "{errant:?}");
+    assert!(errant[0].cause.message.starts_with("price: "), "{errant:?}");
 
     let file = files(directory.path()).remove("topics/t/partition=0/t+0+0000000000.snappy.parquet").unwrap();
     let reader = SerializedFileReader::new(bytes::Bytes::from(file)).unwrap();
@@ -322,7 +322,7 @@ fn records_that_fit_no_file_are_refused() {
     ] {
         let (outcome, offsets) = put(directory.path(), properties, vec![record(0, 4, value)]);
         let errant = outcome.unwrap();
-        assert!(errant.len() == 1 && errant[0].cause.0.contains(cause), "{errant:?}");
+        assert!(errant.len() == 1 && errant[0].cause.message.contains(cause), "{errant:?}");
         assert_eq!(offsets, [(("t".to_owned(), 0), 5)].into(), "nothing is left to write");
     }
     let (outcome, _) = put(directory.path(), &[("behavior.on.null.values", "ignore")], vec![record(0, 4, Data::NULL)]);

@@ -40,8 +40,7 @@ impl FileReader {
         file: StoredFile,
         skip: u64,
     ) -> Result<Self, DataError> {
-        let decoder = decoder(&settings.format, &store, &file)
-            .map_err(|DataError(cause)| DataError(format!("{}: {cause}", file.path)))?;
+        let decoder = decoder(&settings.format, &store, &file).map_err(|error| error.context(&file.path))?;
         let mut reader = Self { store, file, at: 0, piece: Bytes::new(), decoder, ready: Vec::new(), records: 0 };
         while reader.records < skip {
             let left = usize::try_from(skip - reader.records).unwrap_or(usize::MAX);
@@ -75,7 +74,7 @@ impl FileReader {
         Ok(std::mem::take(&mut self.ready))
     }
 
-    fn named(&self, DataError(cause): DataError) -> DataError {
-        DataError(format!("{}: {cause}", self.file.path))
+    fn named(&self, error: DataError) -> DataError {
+        error.context(&self.file.path)
     }
 }

@@ -142,7 +142,7 @@ fn damaged_files_are_errors() {
         let error = Runtime::new(1).unwrap().block_on(async {
             source(directory.path(), &[("format.class", format)], Arc::default()).poll().await.unwrap_err()
         });
-        assert!(error.0.contains(name), "{error}");
+        assert!(error.message.contains(name), "{error}");
     }
 }
 
@@ -228,7 +228,7 @@ fn a_file_can_exceed_the_size_limit_of_a_record() {
                     Err(error) => break error,
                 }
             };
-            assert!(error.0.contains("t+0+0000000020"), "{error}");
+            assert!(error.message.contains("t+0+0000000020"), "{error}");
         });
     }
 }

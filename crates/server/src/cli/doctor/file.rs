@@ -121,7 +121,9 @@ fn of_service(file: &str, settings: &Settings, providers: &Providers) -> Option<
             check(&|key, value| RegistryConfig::default().set_with_policy(&mut Policy::default(), key, value))
         }
         #[cfg(feature = "connect")]
-        "offset.storage." => check(&|key, value| ottla_connect::runtime::WorkerConfig::default().set(key, value)),
+        "offset.storage." => {
+            check(&|key, value| ottla_connect_worker::runtime::WorkerConfig::default().set(key, value))
+        }
         #[cfg(feature = "rest-proxy")]
         "bootstrap.servers" => check(&|key, value| ottla_rest_proxy::RestConfig::default().set(key, value)),
         marker => Some(Start { file: file.to_owned(), problems: vec![missing_feature(marker)?], ..Start::default() }),

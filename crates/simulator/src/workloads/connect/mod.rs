@@ -15,7 +15,7 @@ use anyhow::{Context, ensure};
 use connector::{Connector, SOURCE, State};
 use database::{Database, SHARDS, Table, upsert};
 use futures_util::future::{LocalBoxFuture, join_all};
-use ottla_connect::runtime::Options;
+use ottla_connect_worker::runtime::Options;
 use ottla_env::{task, time};
 use plugins::{TOPIC, Writes};
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect::runtime::Plugins;
 use ottla_connect_api::config::{Config, ConfigKey};
 use ottla_connect_api::connector::{
     Connector, Direction, NumberedTasks, OffsetReader, Plugin, SinkRecord, SourceKey, SourceRecord, SourceTask,
@@ -12,6 +11,7 @@ use ottla_connect_api::connector::{
 use ottla_connect_api::data::{Data, Record, Value};
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkResult};
 use ottla_connect_api::{DataError, Work};
+use ottla_connect_worker::runtime::Plugins;
 use ottla_env::{sim, time};
 use serde_json::json;
 

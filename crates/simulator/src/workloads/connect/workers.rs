@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use ottla_connect::runtime::{self, Mode, Options, Plugins, WorkerConfig};
+use ottla_connect_worker::runtime::{self, Mode, Options, Plugins, WorkerConfig};
 use ottla_env::{task, time};
 use ottla_http::{Call, HttpClient, Method};
 use serde_json::Value;

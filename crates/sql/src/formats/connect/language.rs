@@ -86,7 +86,7 @@ impl<'f> Language<'f> {
 
     /// The registered schema of one of Connect's.
     pub(in crate::formats) fn define(self, schema: &Schema) -> Result<AnySchema, FormatError> {
-        self.translator()?.from_connect(schema).map_err(|error| FormatError::Columns(error.0))
+        self.translator()?.from_connect(schema).map_err(|error| FormatError::Columns(error.message))
     }
 
     /// Connect's schema of columns, with the name that the language wants.

@@ -17,7 +17,7 @@ use ottla_connect_api::converters::projection::is_field_of;
 use ottla_connect_api::converters::{ProtobufCodec, Role, memory_bytes, parse_stored, projecting_converter};
 use ottla_connect_api::data::{Data, Schema, Type, Value as ConnectValue};
 use ottla_connect_api::framing::Headers;
-use ottla_connect_api::{ClassifiedError, Converter, DataError, SchemaStore};
+use ottla_connect_api::{Converter, DataError, ErrorClass, SchemaStore};
 use ottla_env::share::Kept;
 use ottla_env::task;
 use ottla_schemas::Schema as AnySchema;
@@ -63,7 +63,7 @@ impl Connect {
         registry: Option<Arc<dyn SchemaStore>>,
     ) -> Result<Self, FormatError> {
         let own = language.schema(layout)?;
-        let refuse = |DataError(cause)| FormatError::Columns(cause);
+        let refuse = |error: DataError| FormatError::Columns(error.message);
         let mut kept = Kept::default();
         let (codec, schema) = if layout.format.name() == FormatName::ProtobufNosr {
             let schema = Arc::new(own);
@@ -141,14 +141,16 @@ impl Connect {
         };
         let value = value.map_err(|cause| FormatError::Serialize(message(cause)))?;
         let bytes = match &self.codec {
-            Codec::Plain(codec) => codec.encode(&value).map_err(ClassifiedError::invalid_record),
+            Codec::Plain(codec) => codec.encode(&value),
             Codec::Converter(converter) => {
-                task::wait(converter.to_bytes_classified(topic, &Data { schema: Some(self.schema.clone()), value }))
+                task::wait(converter.to_bytes(topic, &Data { schema: Some(self.schema.clone()), value }))
             }
         };
-        bytes.map_err(|error| match error.is_invalid_record() {
-            true => FormatError::Serialize(message(error.message)),
-            false => FormatError::Registry(message(error.message)),
+        bytes.map_err(|error| error.or_class(ErrorClass::InvalidRecord)).map_err(|error| {
+            match error.is_invalid_record() {
+                true => FormatError::Serialize(message(error.message)),
+                false => FormatError::Registry(message(error.message)),
+            }
         })
     }
 
@@ -157,10 +159,12 @@ impl Connect {
         let data = match &self.codec {
             Codec::Plain(codec) => codec.decode(bytes),
             Codec::Converter(converter) => {
-                match task::wait(converter.to_data_with_headers(topic, headers, Some(bytes))) {
-                    Ok(data) => Ok(data),
-                    Err(error) if error.is_invalid_record() => Err(error.into()),
-                    Err(error) => return Err(FormatError::Registry(message(error.message))),
+                let data = task::wait(converter.to_data_with_headers(topic, headers, Some(bytes)));
+                match data.map_err(|error| error.or_class(ErrorClass::InvalidRecord)) {
+                    Err(error) if !error.is_invalid_record() => {
+                        return Err(FormatError::Registry(message(error.message)));
+                    }
+                    data => data,
                 }
             }
         };
@@ -171,7 +175,7 @@ impl Connect {
         let is_other = self.reader.as_ref().is_some_and(|reader| reader.observe_message(bytes, headers));
         let empty = is_other.then(|| schema::of_columns(&[]));
         let target = self.reader.as_ref().map(|_| empty.as_ref().unwrap_or(&*self.schema));
-        data.map_err(|DataError(cause)| cause)
+        data.map_err(|error| error.message)
             .and_then(|data| limit::of_row(|| self.row(&data, target)))
             .map_err(|cause| FormatError::Deserialize(message(cause)))
     }
@@ -249,7 +253,7 @@ fn written_schema(
 /// Reads a schema of the registry.
 pub(super) fn parse(stored: ottla_connect_api::StoredSchema) -> Result<AnySchema, FormatError> {
     let (schema_type, text, imports) = stored;
-    parse_stored(schema_type, &text, &imports).map_err(|DataError(cause)| FormatError::Registry(cause))
+    parse_stored(schema_type, &text, &imports).map_err(|error| FormatError::Registry(error.message))
 }
 
 fn check_fields(columns: &[Field], schema: &Schema, is_unwrapped: bool) -> Result<(), FormatError> {

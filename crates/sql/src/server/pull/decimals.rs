@@ -22,7 +22,7 @@ pub(super) fn widen(table: &Source, ids: &[i32], schemas: &dyn SchemaStore) -> R
     let mut wide = WideKey { sql_type: latest.sql_type.clone(), earlier: Vec::new() };
     for &id in ids {
         // A registry failure is an error, but a version that SQL cannot represent is skipped.
-        task::wait(schemas.schema(id)).map_err(|error| Fault::server(error.0))?;
+        task::wait(schemas.schema(id)).map_err(|error| Fault::server(error.message))?;
         let format = table.topic.key.format.clone().with_schema_id(id);
         let inferred = format.infer(Part::Key, Wrapping::of_key(FormatName::Avro, 1), &table.topic.name, schemas);
         let Some(column) = inferred.ok().and_then(|mut inferred| inferred.columns.pop()) else { continue };

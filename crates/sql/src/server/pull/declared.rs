@@ -129,7 +129,7 @@ fn latest_schema(
     topic: &str,
 ) -> Result<Option<(FormatName, StoredSchema)>, Fault> {
     let Some(schemas) = schemas else { return Ok(None) };
-    let latest = task::wait(schemas.latest(&part.subject(topic))).map_err(|error| Fault::server(error.0))?;
+    let latest = task::wait(schemas.latest(&part.subject(topic))).map_err(|error| Fault::server(error.message))?;
     Ok(latest.map(|(_, stored)| match stored.0 {
         SchemaType::Avro => (FormatName::Avro, stored),
         SchemaType::Json => (FormatName::JsonSr, stored),

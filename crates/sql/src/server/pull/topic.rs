@@ -162,7 +162,7 @@ impl Engine {
         let mut plan = KeyPlan::default();
         let Some(registry) = &self.registry else { return Ok(plan) };
         if is_typed {
-            plan = KeyPlan::resolve(registry, topic, sample).await.map_err(|error| Fault::server(error.0))?;
+            plan = KeyPlan::resolve(registry, topic, sample).await.map_err(|error| Fault::server(error.message))?;
             plan.types.truncate(1);
         } else if sample.is_some_and(|sample| !sample.keys.is_empty()) {
             // Text keys do not depend on the registry, and the report names the schemas that were not searched.
@@ -339,8 +339,8 @@ impl Engine {
         let applies = table.topic.key.format.name() == FormatName::Avro
             && table.schema.key().any(|column| has_decimal(&column.sql_type));
         let Some(schemas) = self.registry.as_deref().filter(|_| applies) else { return Ok(None) };
-        let versions =
-            task::wait(Box::pin(schemas.key_schemas(&table.topic.name))).map_err(|error| Fault::server(error.0))?;
+        let versions = task::wait(Box::pin(schemas.key_schemas(&table.topic.name)))
+            .map_err(|error| Fault::server(error.message))?;
         widen(table, &versions.ids(), schemas)
     }
 }

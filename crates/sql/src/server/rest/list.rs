@@ -231,7 +231,7 @@ async fn holds(engine: &Engine, parsed: &Parsed, assertion: &Assertion) -> Resul
                 (_, Some(id)) => schemas.schema(id).await.map(|found| found.is_some()),
                 (None, None) => Ok(false),
             };
-            let exists = exists.map_err(|error| Fault::server(error.0))?;
+            let exists = exists.map_err(|error| Fault::server(error.message))?;
             if exists == *is_absent {
                 let does = if exists { "exists" } else { "does not exist" };
                 return Err(failed(format!("The asserted schema (subject {subject:?}, ID {id:?}) {does}")));

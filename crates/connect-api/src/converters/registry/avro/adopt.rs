@@ -222,7 +222,7 @@ impl<'a> Adopter<'a> {
             docs.extend(field.doc.as_ref().map(|doc| (format!("{FIELD_DOC}{}", field.name), doc.clone())));
             let schema = self
                 .schema(&field.field_type, field.default.as_ref(), None)
-                .map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
+                .map_err(|error| error.context(&field.name))?;
             let own = if self.options.has_meta_data { parameters(&field.properties)? } else { Vec::new() };
             self.budget.count_bytes(own.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len()).sum())?;
             let mut schema = schema;

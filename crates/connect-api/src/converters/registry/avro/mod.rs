@@ -28,7 +28,7 @@ use crate::config::Config;
 use crate::converters::ConverterClass;
 use crate::data::{Data, Schema, Value};
 use crate::framing::{Headers, SchemaKey};
-use crate::{ClassifiedError, Converter, DataError};
+use crate::{Converter, DataError};
 
 /// The schema of a value without a schema.
 const ANYTHING_TEXT: &str = include_str!("anything.avsc");
@@ -125,14 +125,14 @@ struct AvroConverter {
 }
 
 impl AvroConverter {
-    async fn writer(&self, topic: &str, schema: Option<&Arc<Schema>>) -> Result<Arc<Writer>, ClassifiedError> {
+    async fn writer(&self, topic: &str, schema: Option<&Arc<Schema>>) -> Result<Arc<Writer>, DataError> {
         let key = (topic.to_owned(), schema.map_or(0, |schema| Arc::as_ptr(schema) as usize));
         if let Some(writer) = self.writers.get(&key) {
             return Ok(writer);
         }
         let avro = match schema {
             Some(schema) => define(self.options, schema).map_err(unusable)?,
-            None => anything()?,
+            None => anything().map_err(DataError::needs_operator)?,
         };
         let record = match &avro.root().kind {
             Kind::Named(id) => Some(avro.named_type(*id)),
@@ -142,14 +142,14 @@ impl AvroConverter {
         let record = record.map(|named| named.name.to_string());
         let (id, schema_of_id) = self.registry.writer(topic, record.as_deref(), AnySchema::Avro(avro)).await?;
         let AnySchema::Avro(avro) = schema_of_id else {
-            return Err(ClassifiedError::needs_operator("the latest schema of the subject is not an Avro schema"));
+            return Err(DataError::needs_operator("the latest schema of the subject is not an Avro schema"));
         };
         let writer = Arc::new(Writer { id, avro, _schema: schema.cloned() });
         self.writers.try_put(key, writer.clone(), writer.avro.memory_bytes());
         Ok(writer)
     }
 
-    async fn load_reader(&self, topic: &str, key: SchemaKey) -> Result<Arc<Reader>, ClassifiedError> {
+    async fn load_reader(&self, topic: &str, key: SchemaKey) -> Result<Arc<Reader>, DataError> {
         let AnySchema::Avro(avro) = self.registry.reader(&key, SchemaType::Avro).await? else {
             return Err(unusable(format!("schema {} is not an Avro schema", key.id)));
         };
@@ -172,7 +172,7 @@ impl AvroConverter {
 }
 
 impl Format for AvroConverter {
-    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, ClassifiedError> {
+    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
         if data.value == Value::Null {
             return match &data.schema {
                 Some(schema) if !schema.is_optional => Err(unusable("a required value is null")),
@@ -191,7 +191,7 @@ impl Format for AvroConverter {
         encode(&writer.avro, &json).map(|bytes| Some(framed(writer.id, &bytes))).map_err(unusable)
     }
 
-    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, ClassifiedError> {
+    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, DataError> {
         let (key, data) = self.registry.unframed(topic, headers, bytes).await?;
         let reader = match self.readers.get(&key) {
             Some(reader) => reader,

@@ -167,8 +167,7 @@ impl ValueWriter<'_> {
                         (None, Some(default)) => Ok(self.with_branches(&field.field_type, default)),
                         (None, None) => Err(DataError::new("the field is missing from the value")),
                     };
-                    json.map(|json| (field.name.clone(), json))
-                        .map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))
+                    json.map(|json| (field.name.clone(), json)).map_err(|error| error.context(&field.name))
                 };
                 fields.iter().map(member).collect::<Result<_, _>>().map(Json::Object)
             }

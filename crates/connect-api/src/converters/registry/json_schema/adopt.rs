@@ -164,7 +164,9 @@ impl<'a> Adopter<'a> {
         let (mut fields, mut unread) = (Vec::with_capacity(properties.len()), Vec::new());
         for (place, (name, id, is_required)) in properties.into_iter().enumerate() {
             if self.options.preserves_additional && name == ADDITIONAL {
-                return Err(DataError(format!("preserve.additional.properties reserves the property name {name}")));
+                return Err(DataError::new(format!(
+                    "preserve.additional.properties reserves the property name {name}"
+                )));
             }
             let target = match target.map(|target| column(target, name)) {
                 Some(None) => {
@@ -181,8 +183,7 @@ impl<'a> Adopter<'a> {
                 Some(Json::Number(index)) => index.as_u64().and_then(|index| usize::try_from(index).ok()),
                 _ => None,
             };
-            let mut schema =
-                self.schema(id, target).map_err(|DataError(cause)| DataError(format!("{name}: {cause}")))?;
+            let mut schema = self.schema(id, target).map_err(|error| error.context(name))?;
             self.property = outer;
             if target.is_none() && project::is_text(&schema) {
                 UNTYPED.report(name);

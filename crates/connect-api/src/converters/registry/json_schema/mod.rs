@@ -19,7 +19,7 @@ use crate::converters::ConverterClass;
 use crate::converters::json::{Dialect, Registered, Unions, ValueReader, ValueWriter};
 use crate::data::{Data, Schema, Value};
 use crate::framing::{Headers, SchemaKey};
-use crate::{ClassifiedError, Converter, DataError};
+use crate::{Converter, DataError};
 
 pub(in crate::converters) static CLASS: ConverterClass = ConverterClass {
     name: "io.confluent.connect.json.JsonSchemaConverter",
@@ -80,7 +80,7 @@ struct JsonSchemaConverter {
 }
 
 impl JsonSchemaConverter {
-    async fn id(&self, topic: &str, schema: &Arc<Schema>) -> Result<i32, ClassifiedError> {
+    async fn id(&self, topic: &str, schema: &Arc<Schema>) -> Result<i32, DataError> {
         let key = (topic.to_owned(), Arc::as_ptr(schema) as usize);
         if let Some((_, id)) = self.ids.get(&key) {
             return Ok(id);
@@ -91,7 +91,7 @@ impl JsonSchemaConverter {
         Ok(id)
     }
 
-    async fn load_schema(&self, topic: &str, key: SchemaKey) -> Result<Arc<Registered>, ClassifiedError> {
+    async fn load_schema(&self, topic: &str, key: SchemaKey) -> Result<Arc<Registered>, DataError> {
         let AnySchema::Json(json) = self.registry.reader(&key, SchemaType::Json).await? else {
             return Err(unusable(format!("schema {} is not a JSON Schema", key.id)));
         };
@@ -116,7 +116,7 @@ impl JsonSchemaConverter {
 }
 
 impl Format for JsonSchemaConverter {
-    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, ClassifiedError> {
+    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
         let Some(schema) = &data.schema else {
             return match data.value {
                 Value::Null => Ok(None),
@@ -128,7 +128,7 @@ impl Format for JsonSchemaConverter {
         Ok(Some(framed(self.id(topic, schema).await?, text.as_bytes())))
     }
 
-    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, ClassifiedError> {
+    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, DataError> {
         let (key, data) = self.registry.unframed(topic, headers, bytes).await?;
         let registered = match self.schemas.get(&key) {
             Some(registered) => registered,

@@ -148,7 +148,7 @@ impl<'a> Adopter<'a> {
                 false => (schema, shape),
             }),
         };
-        let (schema, shape) = found.map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
+        let (schema, shape) = found.map_err(|error| error.context(&field.name))?;
         let schema = self.placed(schema, field.number, in_oneof, field.label == Some(Label::Optional));
         let json_name = json_name_of(field);
         self.budget.count_bytes(field.name.len() + json_name.len())?;

@@ -29,7 +29,7 @@ use crate::converters::filling::Filling;
 use crate::converters::projection::Target;
 use crate::data::{Data, Schema, Value};
 use crate::framing::{Headers, SchemaKey};
-use crate::{ClassifiedError, Converter, DataError};
+use crate::{Converter, DataError};
 
 pub(in crate::converters) static CLASS: ConverterClass = ConverterClass {
     name: "io.confluent.connect.protobuf.ProtobufConverter",
@@ -145,7 +145,7 @@ impl Message {
 }
 
 impl ProtobufConverter {
-    async fn writer(&self, topic: &str, schema: &Arc<Schema>) -> Result<Arc<Writer>, ClassifiedError> {
+    async fn writer(&self, topic: &str, schema: &Arc<Schema>) -> Result<Arc<Writer>, DataError> {
         let key = (topic.to_owned(), Arc::as_ptr(schema) as usize);
         if let Some(writer) = self.writers.get(&key) {
             return Ok(writer);
@@ -153,7 +153,7 @@ impl ProtobufConverter {
         let (own, name) = define(self.options, schema).map_err(unusable)?;
         let own = AnySchema::Protobuf(own);
         let (id, AnySchema::Protobuf(protobuf)) = self.registry.writer(topic, Some(&name), own).await? else {
-            return Err(ClassifiedError::needs_operator("the latest schema of the subject is not a Protobuf schema"));
+            return Err(DataError::needs_operator("the latest schema of the subject is not a Protobuf schema"));
         };
         let indexes = protobuf.message_indexes(&name);
         let indexes = indexes.ok_or_else(|| unusable(format!("the latest schema has no message {name}")))?;
@@ -164,7 +164,7 @@ impl ProtobufConverter {
         Ok(writer)
     }
 
-    async fn load_reader(&self, topic: &str, key: (SchemaKey, Vec<i32>)) -> Result<Arc<Message>, ClassifiedError> {
+    async fn load_reader(&self, topic: &str, key: (SchemaKey, Vec<i32>)) -> Result<Arc<Message>, DataError> {
         let id = key.0.id;
         let AnySchema::Protobuf(protobuf) = self.registry.reader(&key.0, SchemaType::Protobuf).await? else {
             return Err(unusable(format!("schema {id} is not a Protobuf schema")));
@@ -186,7 +186,7 @@ impl ProtobufConverter {
 }
 
 impl Format for ProtobufConverter {
-    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, ClassifiedError> {
+    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
         let schema = match (&data.schema, &data.value) {
             (_, Value::Null) => return Ok(None),
             (None, _) => return Err(unusable("ProtobufConverter requires a schema")),
@@ -197,7 +197,7 @@ impl Format for ProtobufConverter {
         Ok(encoded.map(|encoded| framed(writer.id, &[writer.indexes.as_slice(), &encoded].concat())))
     }
 
-    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, ClassifiedError> {
+    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, DataError> {
         let (schema, data) = self.registry.unframed(topic, headers, bytes).await?;
         let mut data = &*data;
         let indexes =

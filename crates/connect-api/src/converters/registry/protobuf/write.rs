@@ -110,7 +110,7 @@ impl ValueWriter {
                 REGISTRY_CONVERTER.null_in(field);
             }
             let json = self.value(&member.shape, &field.schema, value);
-            let json = json.map_err(|DataError(cause)| DataError(format!("{name}: {cause}")))?;
+            let json = json.map_err(|error| error.context(name))?;
             if json.is_none() && !self.preserves_null(&member.shape) {
                 PROTOBUF_NULL.report(&field.name);
             }

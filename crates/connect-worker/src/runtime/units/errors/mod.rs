@@ -5,9 +5,9 @@ mod dead_letters;
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, InvalidConfig};
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{ClassifiedError, DataError};
 
 use super::super::context::Context;
 use super::super::counters::TaskCounters;
@@ -52,7 +52,7 @@ pub(super) struct Failure {
     pub(super) stage: Stage,
     /// The class of the converter, transformation or connector.
     pub(super) class: String,
-    pub(super) error: ClassifiedError,
+    pub(super) error: DataError,
 }
 
 /// What happens to records that cannot be handled (`errors.*`).
@@ -124,7 +124,7 @@ impl Errors {
         self.counters.errors.add(1);
         if !self.is_tolerant || !error.is_invalid_record() {
             let message = format!("{} failed for {}: {error} ({class})", stage.name(), origin());
-            return Err(ClassifiedError { message, ..*error }.into());
+            return Err(DataError { message, ..*error }.into());
         }
         self.counters.skipped.add(1);
         if self.dead_letters.is_none() {

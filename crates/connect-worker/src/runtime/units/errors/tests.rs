@@ -7,12 +7,12 @@ fn errors(properties: &[(&str, &str)]) -> Errors {
 
 #[test]
 fn a_record_is_skipped_only_if_the_connector_tolerates_errors() {
-    let error = ClassifiedError::invalid_record("no JSON");
+    let error = DataError::invalid_record("no JSON");
     let failure = Failure { stage: Stage::ValueConverter, class: "Json".to_owned(), error };
-    let expected = ClassifiedError::invalid_record("VALUE_CONVERTER failed for a record for topic t: no JSON (Json)");
+    let expected = DataError::invalid_record("VALUE_CONVERTER failed for a record for topic t: no JSON (Json)");
     assert_eq!(errors(&[]).skip(&failure, "t"), Err(expected.into()));
     assert!(errors(&[("errors.tolerance", "all")]).skip(&failure, "t").is_ok());
-    for error in [ClassifiedError::retriable("down"), DataError::new("unclassified").into()] {
+    for error in [DataError::retriable("down"), DataError::new("unclassified").into()] {
         assert!(errors(&[("errors.tolerance", "all")]).skip(&Failure { error, ..failure.clone() }, "t").is_err());
     }
 }

@@ -1,6 +1,6 @@
 //! The parameters of a URL, as the drivers of MySQL and MariaDB read them.
 
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 
 use super::super::super::unserved::UTC_NAMES;
 use super::super::super::url::{MYSQL_IDENTITY, MYSQL_TRUSTED, ServerUrl};
@@ -57,7 +57,7 @@ pub(super) fn read(
     url: &ServerUrl,
     credentials: &Credentials,
     is_mariadb: bool,
-) -> Result<(Login, Reading), ClassifiedError> {
+) -> Result<(Login, Reading), DataError> {
     let parameter = |name: &str| {
         let found = url.parameters.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
@@ -73,7 +73,7 @@ pub(super) fn read(
             "exception" => ZeroDates::Refused,
             "converttonull" => ZeroDates::Null,
             "round" => ZeroDates::Rounded,
-            _ => return Err(ClassifiedError::needs_operator(format!("unknown zeroDateTimeBehavior {name}"))),
+            _ => return Err(DataError::needs_operator(format!("unknown zeroDateTimeBehavior {name}"))),
         },
     };
     let login = Login {
@@ -89,9 +89,9 @@ pub(super) fn read(
 }
 
 /// `sslMode`, or what the earlier parameters of the drivers mean together.
-fn ssl_mode<'p>(parameter: impl Fn(&str) -> Option<&'p str>, is_mariadb: bool) -> Result<SslMode, ClassifiedError> {
+fn ssl_mode<'p>(parameter: impl Fn(&str) -> Option<&'p str>, is_mariadb: bool) -> Result<SslMode, DataError> {
     if let Some(name) = parameter("sslMode") {
-        return SslMode::parse(name).ok_or_else(|| ClassifiedError::needs_operator(format!("unknown sslMode {name}")));
+        return SslMode::parse(name).ok_or_else(|| DataError::needs_operator(format!("unknown sslMode {name}")));
     }
     let is = |name: &str, expected: &str| parameter(name).is_some_and(|value| value.eq_ignore_ascii_case(expected));
     Ok(match parameter("useSSL") {
@@ -110,7 +110,7 @@ mod tests {
     use super::super::super::super::url::DatabaseUrl;
     use super::*;
 
-    fn login(url: &str) -> Result<(Login, Reading), ClassifiedError> {
+    fn login(url: &str) -> Result<(Login, Reading), DataError> {
         match url.parse() {
             Ok(DatabaseUrl::Mysql(url)) => read(&url, &Credentials::default(), false),
             Ok(DatabaseUrl::MariaDb(url)) => read(&url, &Credentials::default(), true),

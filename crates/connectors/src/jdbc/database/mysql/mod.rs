@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::poll_fn;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Params, Row};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_env::task::{self, AbortOnDrop};
 use tokio::sync::{mpsc, oneshot};
 
@@ -52,7 +52,7 @@ impl Mysql {
         url: &ServerUrl,
         credentials: &Credentials,
         is_mariadb: bool,
-    ) -> Result<Self, ClassifiedError> {
+    ) -> Result<Self, DataError> {
         let (login, reading) = login::read(url, credentials, is_mariadb)?;
         let mut causes = Vec::new();
         let mut is_retriable = true;
@@ -84,11 +84,11 @@ impl Mysql {
     }
 
     /// The connection, once the last query has returned it.
-    async fn connection(&mut self) -> Result<&mut Conn, ClassifiedError> {
+    async fn connection(&mut self) -> Result<&mut Conn, DataError> {
         if let Some(query) = self.query.take() {
             self.connection = query.await.ok().flatten();
         }
-        self.connection.as_mut().ok_or_else(|| ClassifiedError::retriable("the connection is closed"))
+        self.connection.as_mut().ok_or_else(|| DataError::retriable("the connection is closed"))
     }
 
     /// Makes the next writes prepare their statements again.
@@ -97,7 +97,7 @@ impl Mysql {
     }
 
     /// Runs a statement without values.
-    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), ClassifiedError> {
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), DataError> {
         self.connection().await?.query_drop(sql).await.map_err(classify)
     }
 
@@ -129,7 +129,7 @@ impl Mysql {
     }
 
     /// The result of SHOW CREATE TABLE for each of the quoted names, in one round trip.
-    pub(crate) async fn show_create(&mut self, tables: &[String]) -> Result<Vec<String>, ClassifiedError> {
+    pub(crate) async fn show_create(&mut self, tables: &[String]) -> Result<Vec<String>, DataError> {
         let sql = tables.iter().map(|table| format!("SHOW CREATE TABLE {table}")).collect::<Vec<_>>().join(";");
         let mut results = self.connection().await?.query_iter(sql).await.map_err(classify)?;
         let mut statements = Vec::with_capacity(tables.len());
@@ -145,12 +145,12 @@ impl Mysql {
     }
 
     /// Runs a query. Its rows arrive as they are taken.
-    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, ClassifiedError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, DataError> {
         let (sql, places) = positional(sql);
         let parameters = self.reading.clock.write(parameters, false);
         let values = places.iter().map(|place| match parameters.get(place.wrapping_sub(1)) {
             Some(cell) => stored(cell),
-            None => Err(ClassifiedError::needs_operator("the query has a ? without a value")),
+            None => Err(DataError::needs_operator("the query has a ? without a value")),
         });
         let values = params(values.collect::<Result<_, _>>()?);
         self.connection().await?;
@@ -163,15 +163,15 @@ impl Mysql {
             read(connection, &sql, values, reading, sending).await
         };
         self.query = Some(task::spawn("mysql-query", query).abort_on_drop());
-        let columns = columns.await.unwrap_or_else(|_| Err(ClassifiedError::retriable("the connection is closed")))?;
+        let columns = columns.await.unwrap_or_else(|_| Err(DataError::retriable("the connection is closed")))?;
         Ok(Selected { columns, rows: Box::pin(poll_fn(move |context| receiver.poll_recv(context))) })
     }
 }
 
 /// Where the result of a query goes.
 struct Sending {
-    described: oneshot::Sender<Result<Vec<Column>, ClassifiedError>>,
-    sender: mpsc::Sender<Result<Vec<Cell>, ClassifiedError>>,
+    described: oneshot::Sender<Result<Vec<Column>, DataError>>,
+    sender: mpsc::Sender<Result<Vec<Cell>, DataError>>,
 }
 
 /// Sends the rows of a query, and returns the connection if it can be used again.
@@ -268,9 +268,8 @@ async fn write_chunk(
         let cells = clock.write(&write.cells, false);
         let values = places.iter().map(|number| {
             let index = number.wrapping_sub(1);
-            let value = cells
-                .get(index)
-                .ok_or_else(|| ClassifiedError::needs_operator("the statement has a ? without a value"))?;
+            let value =
+                cells.get(index).ok_or_else(|| DataError::needs_operator("the statement has a ? without a value"))?;
             stored(value).map_err(|cause| invalid_value(place, index, cause))
         });
         all.push(values.collect::<Result<Vec<_>, _>>()?);
@@ -295,7 +294,7 @@ async fn write_chunk(
 }
 
 /// Precedes each attempt, because a failed statement does not roll back the variable.
-async fn reset_overwrites(connection: &mut Conn, is_used: bool) -> Result<(), ClassifiedError> {
+async fn reset_overwrites(connection: &mut Conn, is_used: bool) -> Result<(), DataError> {
     if is_used {
         connection.query_drop(format!("SET {MYSQL_OVERWRITES} = 0")).await.map_err(classify)?;
     }
@@ -303,7 +302,7 @@ async fn reset_overwrites(connection: &mut Conn, is_used: bool) -> Result<(), Cl
 }
 
 fn invalid_value(place: usize, parameter: usize, cause: impl std::fmt::Display) -> WriteError {
-    WriteError { place: Some(place), parameter: Some(parameter), ..ClassifiedError::invalid_record(cause).into() }
+    WriteError { place: Some(place), parameter: Some(parameter), ..DataError::invalid_record(cause).into() }
 }
 
 fn params(values: Vec<mysql_async::Value>) -> Params {

@@ -3,7 +3,7 @@
 
 use mysql_async::Value;
 use mysql_async::consts::{ColumnFlags, ColumnType};
-use ottla_connect_api::ClassifiedError;
+use ottla_connect_api::DataError;
 use ottla_connect_api::data::{DAY_MS, Decimal, Moment};
 
 use super::super::super::clock::Clock;
@@ -33,13 +33,13 @@ pub(super) struct Reading {
 }
 
 /// A value as a parameter of a statement.
-pub(super) fn stored(cell: &Cell) -> Result<Value, ClassifiedError> {
+pub(super) fn stored(cell: &Cell) -> Result<Value, DataError> {
     Ok(match cell {
         Cell::Null => Value::NULL,
         Cell::Boolean(value) => Value::Int((*value).into()),
         Cell::Whole(value) => Value::Int(*value),
-        Cell::Single(value) if !value.is_finite() => return Err(ClassifiedError::needs_operator(NOT_FINITE)),
-        Cell::Double(value) if !value.is_finite() => return Err(ClassifiedError::needs_operator(NOT_FINITE)),
+        Cell::Single(value) if !value.is_finite() => return Err(DataError::needs_operator(NOT_FINITE)),
+        Cell::Double(value) if !value.is_finite() => return Err(DataError::needs_operator(NOT_FINITE)),
         Cell::Single(value) => Value::Float(*value),
         Cell::Double(value) => Value::Double(*value),
         Cell::Decimal(value) => Value::Bytes(value.to_string().into_bytes()),
@@ -52,16 +52,16 @@ pub(super) fn stored(cell: &Cell) -> Result<Value, ClassifiedError> {
             Value::Time(*us < 0, u32::try_from(length / DAY_US).unwrap_or(u32::MAX), hours, minutes, seconds, fraction)
         }
         Cell::Timestamp(us) => moment(*us)?,
-        Cell::Array(_) => return Err(ClassifiedError::needs_operator("MySQL does not support arrays")),
+        Cell::Array(_) => return Err(DataError::needs_operator("MySQL does not support arrays")),
     })
 }
 
-fn moment(us: i64) -> Result<Value, ClassifiedError> {
+fn moment(us: i64) -> Result<Value, DataError> {
     let day = Moment::from_ms(us.div_euclid(1_000));
     let (hours, minutes, seconds, us) = time(us.rem_euclid(DAY_US));
     let year = u16::try_from(day.year).ok().filter(|year| *year <= 9_999);
-    let year = year
-        .ok_or_else(|| ClassifiedError::needs_operator(format!("the year {} is out of range for MySQL", day.year)))?;
+    let year =
+        year.ok_or_else(|| DataError::needs_operator(format!("the year {} is out of range for MySQL", day.year)))?;
     Ok(Value::Date(year, day.month as u8, day.day as u8, hours, minutes, seconds, us))
 }
 
@@ -132,11 +132,11 @@ fn kind(column: &mysql_async::Column) -> Kind {
 
 impl Reading {
     /// The values of a row, whose columns have these names and types.
-    pub(super) fn cells(&self, row: Vec<Value>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, ClassifiedError> {
+    pub(super) fn cells(&self, row: Vec<Value>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, DataError> {
         let cells = row.into_iter().zip(columns).map(|(value, (name, kind))| {
             self.cell(kind, value)
                 .map(|cell| self.clock.read(cell))
-                .ok_or_else(|| ClassifiedError::needs_operator(format!("cannot convert a value of column {name}")))
+                .ok_or_else(|| DataError::needs_operator(format!("cannot convert a value of column {name}")))
         });
         cells.collect()
     }

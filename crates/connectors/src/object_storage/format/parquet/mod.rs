@@ -70,7 +70,7 @@ impl ParquetEncoder {
 
 impl Encoder for ParquetEncoder {
     fn stage(&mut self, data: &Data) -> Result<(), DataError> {
-        self.columns.stage(&self.schema, &data.value).map_err(|mismatch| DataError(mismatch.cause))
+        self.columns.stage(&self.schema, &data.value).map_err(|mismatch| DataError::new(mismatch.cause))
     }
 
     fn keep(&mut self) -> Result<(), DataError> {

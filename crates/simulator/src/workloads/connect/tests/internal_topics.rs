@@ -1,8 +1,8 @@
 //! Workers whose topics cannot be read, or cannot be created with all replicas yet.
 
 use ottla_client::{Admin, ProducerRecord};
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::Mode;
 use ottla_env::sim::host;
 use ottla_env::time;
 use ottla_http::{Call, HttpClient, Method};

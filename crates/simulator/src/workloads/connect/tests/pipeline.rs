@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use ottla_client::{Admin, ClientConfig, Producer, ProducerRecord};
-use ottla_connect::runtime::{self, Mode, Options, Plugins, WorkerConfig};
 use ottla_connect_api::connector::Plugin;
+use ottla_connect_worker::runtime::{self, Mode, Options, Plugins, WorkerConfig};
 use ottla_env::polling::Polling;
 use ottla_env::sim::host;
 use ottla_http::Method;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::Mode;
 use ottla_env::fs;
 use serde_json::json;
 

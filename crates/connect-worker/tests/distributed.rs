@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ottla_client::admin::NewTopic;
 use ottla_client::{ProducerRecord, TopicPartition};
-use ottla_connect::runtime::{Mode, Worker};
+use ottla_connect_worker::runtime::{Mode, Worker};
 use ottla_env::{fs, time};
 use serde_json::json;
 
@@ -255,7 +255,7 @@ fn a_worker_does_not_start_without_a_broker() {
         ("default.api.timeout.ms", "400"),
         ("socket.connection.setup.timeout.ms", "200"),
     ];
-    let start = ottla_connect::runtime::start(crate::support::options(Mode::Distributed, &properties));
+    let start = ottla_connect_worker::runtime::start(crate::support::options(Mode::Distributed, &properties));
     let error = runtime.block_on(Box::pin(start)).map(drop).unwrap_err();
     assert!(error.to_string().contains(&address), "{error}");
 }

@@ -1,10 +1,11 @@
 //! A sink that keeps records beyond a commit.
 
-use ottla_connect::runtime::{Mode, Plugins};
 use ottla_connect_api::config::{Config, ConfigKey};
-use ottla_connect_api::connector::{Connector, Direction, Errant, Offsets, Plugin, SameTasks, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Connector, Direction, Errant, Offsets, Plugin, SameTasks, SinkRecord};
 use ottla_connect_api::data::Value;
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkResult};
 use ottla_connect_api::{DataError, Work};
+use ottla_connect_worker::runtime::{Mode, Plugins};
 use parking_lot::Mutex;
 use serde_json::json;
 
@@ -36,7 +37,7 @@ impl Plugin for Pairs {
         Ok(Box::new(SameTasks::one(config)))
     }
 
-    fn sink_task(&self, _: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, _: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(PairsTask::default()))
     }
 }
@@ -52,10 +53,23 @@ struct PairsTask {
     next: i64,
 }
 
-impl SinkTask for PairsTask {
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+impl PairsTask {
+    fn progress(&mut self) -> Progress {
+        let errant = |offset| Errant { place: (offset - self.remembered) as usize, cause: DataError::new("it is bad") };
+        let rejected = std::mem::take(&mut self.refused).into_iter().map(errant).collect();
+        self.remembered = self.waiting.first().map_or(self.next, |(offset, _)| *offset);
+        let rewind = std::mem::take(&mut self.rewound);
+        if !rewind.is_empty() {
+            self.next = 0;
+        }
+        Progress::default().with_rejected(rejected).with_pending(self.waiting.len()).with_rewind(rewind)
+    }
+}
+
+impl Sink for PairsTask {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
         let partition = ("numbers".to_owned(), 0);
-        for SinkRecord { record, offset, .. } in records {
+        for SinkRecord { record, offset, .. } in batch.records {
             if self.next == 0 {
                 self.remembered = offset;
             }
@@ -72,30 +86,11 @@ impl SinkTask for PairsTask {
             self.offsets.insert(partition.clone(), offset + 1);
             PAIRS.lock().push(pair);
         }
-        Box::pin(async { Ok(()) })
+        self.flush()
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        let errant = |offset| Errant { place: (offset - self.remembered) as usize, cause: DataError::new("it is bad") };
-        let errant = std::mem::take(&mut self.refused).into_iter().map(errant).collect();
-        self.remembered = self.waiting.first().map_or(self.next, |(offset, _)| *offset);
-        errant
-    }
-
-    fn unjudged(&self) -> usize {
-        self.waiting.len()
-    }
-
-    fn rewound(&mut self) -> Offsets {
-        let rewound = std::mem::take(&mut self.rewound);
-        if !rewound.is_empty() {
-            self.next = 0;
-        }
-        rewound
-    }
-
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(std::future::ready(Ok(self.progress())))
     }
 
     fn offsets(&self) -> Option<Offsets> {

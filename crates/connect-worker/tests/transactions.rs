@@ -2,7 +2,7 @@
 
 use std::process::{Child, Command, Stdio};
 
-use ottla_connect::runtime::{Mode, Plugins, Worker};
+use ottla_connect_worker::runtime::{Mode, Plugins, Worker};
 use ottla_env::fs;
 use serde_json::{Value, json};
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use ottla_connect::runtime::{Mode, Plugins, Worker};
 use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::data::java_text;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkPlugin, SinkResult};
 use ottla_connect_api::{DataError, Work};
+use ottla_connect_worker::runtime::{Mode, Plugins, Worker};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 

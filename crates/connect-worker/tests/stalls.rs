@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
-use ottla_connect::runtime::{Mode, Plugins};
+use ottla_connect_worker::runtime::{Mode, Plugins};
 use ottla_env::fs;
 use ottla_testkit::process::free_port;
 use serde_json::json;

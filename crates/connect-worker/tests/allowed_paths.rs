@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ottla_connect::runtime::{Mode, start};
+use ottla_connect_worker::runtime::{Mode, start};
 use ottla_env::task::Runtime;
 use serde_json::{Value, json};
 

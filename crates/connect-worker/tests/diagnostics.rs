@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
-use ottla_connect::runtime::Mode;
+use ottla_connect_worker::runtime::Mode;
 use ottla_env::fs;
 use serde_json::json;
 

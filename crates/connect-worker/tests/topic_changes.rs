@@ -1,7 +1,7 @@
 //! A running sink whose topics are created and recreated.
 
-use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
+use ottla_connect_worker::runtime::Mode;
 use ottla_env::fs;
 
 use crate::support::{config, eventually, with_node};

@@ -1,6 +1,6 @@
 //! The REST interface, as Kafka's worker answers it. Stopped connectors need no cluster.
 
-use ottla_connect::runtime::{Mode, start};
+use ottla_connect_worker::runtime::{Mode, start};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
 use serde_json::{Value, json};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
-use ottla_connect::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, start};
+use ottla_connect_worker::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, start};
 use ottla_env::net::TcpStream;
 pub(crate) use ottla_env::polling::{TEST_TIMEOUT as PATIENCE, eventually};
 use ottla_env::time;

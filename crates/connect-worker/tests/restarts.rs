@@ -1,6 +1,6 @@
 //! Tasks that fail, and configurations that cannot work.
 
-use ottla_connect::runtime::{Mode, Plugins};
+use ottla_connect_worker::runtime::{Mode, Plugins};
 use ottla_env::time;
 use serde_json::{Value, json};
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use ottla_connect::runtime::{Mode, Plugins};
 use ottla_connect_api::config::{Config, ConfigKey};
-use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Plugin, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Plugin};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkResult};
 use ottla_connect_api::{DataError, Work};
+use ottla_connect_worker::runtime::{Mode, Plugins};
 use ottla_env::time;
 use serde_json::json;
 
@@ -31,21 +32,21 @@ impl Plugin for Slow {
         Ok(Box::new(NumberedTasks::new(config, "task")))
     }
 
-    fn sink_task(&self, _: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, _: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(Self))
     }
 }
 
-impl SinkTask for Slow {
-    fn put(&mut self, _: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+impl Sink for Slow {
+    fn put(&mut self, _: SinkBatch) -> Work<'_, SinkResult> {
         Box::pin(async {
             time::sleep(Duration::from_secs(3)).await;
-            Ok(())
+            Ok(Progress::default())
         })
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async { Ok(Progress::default()) })
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::connector::{
-    Boundary, Connector, Direction, OffsetReader, Plugin, SinkTask, SourceKey, SourceRecord, SourceTask,
+    Boundary, Connector, Direction, OffsetReader, Plugin, SourceKey, SourceRecord, SourceTask,
 };
 use ottla_connect_api::data::{Data, Record, Value};
 use ottla_connect_api::{DataError, Work};
@@ -73,10 +73,6 @@ impl Plugin for Numbers {
             next: None,
             offsets,
         }))
-    }
-
-    fn sink_task(&self, _: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        Err(DataError::new("no sink"))
     }
 }
 
