@@ -17,7 +17,7 @@ all_fields! { ottla_client:
     admin::QuorumDescription { leader_id, leader_epoch, high_watermark, voters, observers, listener }
     admin::QuorumReplica { id, directory_id, log_end_offset, last_fetch_ms, last_caught_up_ms }
     admin::ShareOffset { start_offset, leader_epoch, lag }
-    admin::CreatedTopic { id, partitions, replication_factor }
+    admin::CreatedTopic { id, partitions, replication_factor, configs }
     admin::NewTopic { name, partitions, replication_factor, assignments, configs }
     cluster::Broker { id, address, rack }
     cluster::ClusterView { cluster_id, controller_id, brokers, topics }

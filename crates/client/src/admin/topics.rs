@@ -46,6 +46,8 @@ pub struct CreatedTopic {
     pub partitions: i32,
     /// Replicas of each; -1 when the cluster does not say.
     pub replication_factor: i16,
+    /// The values of its properties, with the defaults; empty without permission to describe them.
+    pub configs: BTreeMap<String, String>,
 }
 
 type Creations = BTreeMap<String, Result<CreatedTopic, Error>>;
@@ -116,6 +118,7 @@ impl Admin {
                 id: t.topic_id,
                 partitions: t.num_partitions,
                 replication_factor: t.replication_factor,
+                configs: t.configs.iter().flatten().filter_map(|c| Some((c.name.into(), c.value?.into()))).collect(),
             })
         };
         self.cluster.mark_stale();

@@ -408,7 +408,7 @@ impl Accumulator {
         }
     }
 
-    /// Splits a batch that is too large for the broker.
+    /// Splits a batch that the broker has rejected as a whole.
     ///
     /// # Errors
     /// The batch itself when it has only one record.

@@ -11,6 +11,8 @@ pub(super) struct PartitionAnswer {
     pub(super) code: i16,
     pub(super) message: Option<String>,
     pub(super) acknowledged: Acknowledged,
+    /// How many records of the batch the broker has named as invalid (KIP-467).
+    pub(super) invalid_records: usize,
 }
 
 /// The decision for a batch.
@@ -23,14 +25,14 @@ pub(super) enum Verdict {
     /// The broker expects another sequence: an earlier batch is missing, or the broker has written this one and dropped
     /// its producer state.
     OutOfLine(Error),
-    /// Split it and send the parts.
-    TooLarge(Error),
+    /// Split it and send the parts: it is too large, or may have valid records beside an invalid one.
+    Split(Error),
     /// The broker has not written it and never will.
     Lost(Error),
 }
 
-/// Decides from the response for a partition.
-pub(super) fn judge(answer: PartitionAnswer, what: impl FnOnce() -> String) -> Verdict {
+/// Decides from the response for a batch with this number of `records`.
+pub(super) fn judge(answer: PartitionAnswer, records: i32, what: impl FnOnce() -> String) -> Verdict {
     let code = ErrorCode::from_code(answer.code).unwrap_or(ErrorCode::UnknownServerError);
     let error = || Error::broker(what(), answer.code, answer.message.as_deref());
     match code {
@@ -41,7 +43,10 @@ pub(super) fn judge(answer: PartitionAnswer, what: impl FnOnce() -> String) -> V
         }
         // UNKNOWN_PRODUCER_ID: brokers before Kafka 2.5, after retention has deleted all records of the producer.
         ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId => Verdict::OutOfLine(error()),
-        ErrorCode::MessageTooLarge => Verdict::TooLarge(error()),
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => Verdict::Split(error()),
+        ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp if answer.invalid_records < records as usize => {
+            Verdict::Split(error())
+        }
         // The coordinator still completes the last transaction of this producer.
         ErrorCode::ConcurrentTransactions => Verdict::Retry(error()),
         code if code.is_retriable() => Verdict::Retry(error()),
@@ -54,8 +59,14 @@ mod tests {
     use super::*;
 
     fn verdict(code: ErrorCode) -> Verdict {
+        verdict_of_three(code, 0)
+    }
+
+    fn verdict_of_three(code: ErrorCode, invalid_records: usize) -> Verdict {
         let acknowledged = Acknowledged { base_offset: 7, log_append_time_ms: -1 };
-        judge(PartitionAnswer { code: code.code(), message: None, acknowledged }, || "t-0".to_owned())
+        judge(PartitionAnswer { code: code.code(), message: None, acknowledged, invalid_records }, 3, || {
+            "t-0".to_owned()
+        })
     }
 
     #[test]
@@ -63,9 +74,18 @@ mod tests {
         assert!(matches!(verdict(ErrorCode::None), Verdict::Written(a) if a.base_offset == 7));
         assert!(matches!(verdict(ErrorCode::DuplicateSequenceNumber), Verdict::Written(a) if a.base_offset == -1));
         assert!(matches!(verdict(ErrorCode::NotLeaderOrFollower), Verdict::Retry(_)));
-        assert!(matches!(verdict(ErrorCode::MessageTooLarge), Verdict::TooLarge(_)));
+        assert!(matches!(verdict(ErrorCode::MessageTooLarge), Verdict::Split(_)));
         assert!(matches!(verdict(ErrorCode::TopicAuthorizationFailed), Verdict::Lost(_)));
         assert!(matches!(verdict(ErrorCode::OutOfOrderSequenceNumber), Verdict::OutOfLine(_)));
         assert!(matches!(verdict(ErrorCode::InvalidProducerEpoch), Verdict::Lost(_)), "another producer has this id");
+    }
+
+    #[test]
+    fn a_batch_fails_as_invalid_only_if_the_broker_names_all_its_records() {
+        for code in [ErrorCode::InvalidRecord, ErrorCode::InvalidTimestamp] {
+            assert!(matches!(verdict_of_three(code, 0), Verdict::Split(_)));
+            assert!(matches!(verdict_of_three(code, 2), Verdict::Split(_)));
+            assert!(matches!(verdict_of_three(code, 3), Verdict::Lost(_)));
+        }
     }
 }

@@ -28,7 +28,7 @@ pub(super) type Outcome = Result<Acknowledged, Error>;
 pub(super) enum End {
     /// All its records have this outcome.
     Outcome(Outcome),
-    /// It was too large for the broker: its first `at` records went into the first part, the others into the second.
+    /// The broker rejected it as a whole: its first `at` records went into the first part, the others into the second.
     Split { at: i32, parts: [OutcomeReceiver; 2] },
 }
 

@@ -1,5 +1,6 @@
 //! The requests of a producer, and their responses.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 
@@ -93,9 +94,11 @@ pub(super) fn find<'r, 'f>(response: &'r ProduceResponse<'f>, d: &Drained) -> Op
 }
 
 pub(super) fn owned(p: &PartitionProduceResponse<'_>) -> PartitionAnswer {
+    let of_record = p.record_errors.first().and_then(|error| error.batch_index_error_message);
     PartitionAnswer {
         code: p.error_code,
-        message: p.error_message.map(str::to_owned),
+        message: of_record.or(p.error_message).map(str::to_owned),
+        invalid_records: p.record_errors.iter().map(|error| error.batch_index).collect::<BTreeSet<_>>().len(),
         acknowledged: Acknowledged { base_offset: p.base_offset, log_append_time_ms: p.log_append_time_ms },
     }
 }

@@ -369,7 +369,7 @@ impl Sender {
         for d in drained {
             let (verdict, has_new_leader) = match find(response, &d) {
                 Some(p) => {
-                    let verdict = judge(owned(p), || format!("{}-{}", d.topic, d.partition));
+                    let verdict = judge(owned(p), d.batch.records, || format!("{}-{}", d.topic, d.partition));
                     let has_new_leader = matches!(verdict, Verdict::Retry(_)) && self.apply_leader(response, &d, p);
                     (verdict, has_new_leader)
                 }
@@ -407,13 +407,13 @@ impl Sender {
             }
             Verdict::Retry(e) if may_retry => self.retry(d, Returned::InDoubt, e, has_new_leader),
             Verdict::OutOfLine(e) if may_retry => self.retry(d, Returned::OutOfLine, e, false),
-            Verdict::TooLarge(e) => {
+            Verdict::Split(e) => {
                 let Drained { topic, partition, batch, .. } = d;
                 let split = self.shared.accumulator.lock().split(&topic, partition, batch);
                 match split {
                     Ok(()) => {
                         self.shared.metrics.lock().batch_split_total += 1;
-                        tracing::debug!(topic = &*topic, partition, "split a batch that is too large for the topic")
+                        tracing::debug!(topic = &*topic, partition, error = %e, "split a batch that the broker rejected")
                     }
                     Err(batch) => self.fail(&topic, partition, *batch, e),
                 }
