@@ -111,6 +111,12 @@ impl Schema {
     pub fn fields(&self) -> &[Field] {
         if let Type::Struct(fields) = &self.kind { fields } else { &[] }
     }
+
+    /// The default that replaces a null: always if the schema is required, and otherwise only if `replaces_null`.
+    #[must_use]
+    pub fn default_for_null(&self, replaces_null: bool) -> Option<&Value> {
+        self.default.as_ref().filter(|default| (replaces_null || !self.is_optional) && **default != Value::Null)
+    }
 }
 
 /// A value. Those of logical types have the form of their underlying type.

@@ -4,8 +4,6 @@ use std::sync::LazyLock;
 
 use ottla_env::diagnostic::{Diagnostic, Diagnostics};
 
-use crate::data::{Field, Value};
-
 /// The diagnostics of the running task or query. Other callers share a collection that only logs.
 #[must_use]
 pub fn diagnostics() -> Diagnostics {
@@ -25,17 +23,6 @@ pub struct Warning {
     pub remedy: &'static str,
 }
 
-pub(crate) const JSON_CONVERTER: Warning = Warning {
-    code: "null_replaced_with_default",
-    message: "replaced NULL with a default",
-    remedy: "set replace.null.with.default=false on the converter",
-};
-pub(crate) const REGISTRY_CONVERTER: Warning =
-    Warning { remedy: "set ignore.default.for.nullables=true on the converter", ..JSON_CONVERTER };
-pub(crate) const TRANSFORMATION: Warning = Warning {
-    remedy: "set replace.null.with.default=false on each transformation; Flatten and EventRouter always use defaults",
-    ..JSON_CONVERTER
-};
 pub(crate) const UNDECLARED: Warning = Warning {
     code: "json_property_dropped",
     message: "dropped a JSON property that the schema does not declare",
@@ -91,11 +78,6 @@ pub(crate) const ROUNDED: Warning = Warning {
     message: "rounded an integer to a double",
     remedy: "declare the property as an integer or a string",
 };
-pub(crate) const TRUNCATE_DROPPED: Warning = Warning {
-    code: "truncate_dropped",
-    message: "dropped a truncate event, so the target keeps its rows",
-    remedy: "truncate the target and copy the table again",
-};
 pub(crate) const CACHE_FULL: Warning = Warning {
     code: "schema_cache_full",
     message: "a schema is parsed for each record",
@@ -125,16 +107,6 @@ impl Warning {
         let message = [diagnostic.subject.as_str(), separator, self.message].concat();
         diagnostic.with_message(message).with_remedy(self.remedy)
     }
-
-    /// Reports a null in a field whose default, if it has one, replaces it.
-    pub(crate) fn null_in(&self, field: &Field) {
-        // Change events leave `source.snapshot` null on purpose, so that its default applies.
-        let is_marker = field.name == "snapshot"
-            && field.schema.parameters.get("allowed").is_some_and(|values| values.contains("last_in_data_collection"));
-        if !is_marker && field.schema.is_optional && !matches!(field.schema.default, None | Some(Value::Null)) {
-            self.report(&field.name);
-        }
-    }
 }
 
 #[cfg(test)]
@@ -142,23 +114,11 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::converters::JsonConverter;
-    use crate::data::{Schema, Type};
 
     fn count<T>(warning: Warning, call: impl FnOnce() -> T) -> u64 {
         let task = Diagnostics::default();
         task.sync_scope(call);
         task.count(warning.code)
-    }
-
-    #[test]
-    fn the_snapshot_marker_of_a_change_event_is_not_logged() {
-        for (allowed, is_logged) in [("last_in_data_collection,false", false), ("true,false", true)] {
-            let mut schema = Schema::new(Type::String).optional();
-            schema.default = Some(Value::String("false".to_owned()));
-            schema.parameters.insert("allowed".to_owned(), allowed.to_owned());
-            let field = Field { name: "snapshot".to_owned(), schema: schema.into() };
-            assert_eq!(count(TRANSFORMATION, || TRANSFORMATION.null_in(&field)), u64::from(is_logged));
-        }
     }
 
     #[test]
@@ -168,20 +128,6 @@ mod tests {
             let record = format!(r#"{{"schema":{schema},"payload":{{"{number}":{number}}}}}"#);
             let read = || JsonConverter::new(&Config::default()).unwrap().read(record.as_bytes()).unwrap();
             assert_eq!(count(ROUNDED, read), u64::from(is_rounded));
-        }
-    }
-
-    #[test]
-    fn a_null_is_logged_only_if_it_is_replaced() {
-        let converter = |replaces: bool| {
-            JsonConverter::new(&Config([("replace.null.with.default".to_owned(), replaces.to_string())].into()))
-                .unwrap()
-        };
-        for (name, on_read, on_write) in [("kept", false, false), ("read", true, false), ("written", false, true)] {
-            let field = format!(r#"{{"field":"{name}","type":"string","optional":true,"default":"new"}}"#);
-            let record = format!(r#"{{"schema":{{"type":"struct","fields":[{field}]}},"payload":{{"{name}":null}}}}"#);
-            let copy = || converter(on_write).write(&converter(on_read).read(record.as_bytes()).unwrap()).unwrap();
-            assert_eq!(count(JSON_CONVERTER, copy), u64::from(on_read || on_write));
         }
     }
 }

@@ -27,7 +27,7 @@ fn routed(predicate: &str, regex: &str, topic: &str) -> Result<Option<String>, S
         timestamp_ms: None,
         headers: Vec::new(),
     };
-    Ok(chain.apply(record, None).map_err(|error| error.0)?.map(|record| record.topic))
+    Ok(chain.apply(record, None).map_err(|error| error.message)?.map(|record| record.topic))
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::class::ConverterClass;
+use super::{Role, header};
 use crate::config::{Config, ConfigKey, ConfigType, Importance, Valid};
 use crate::data::{Data, Schema, Type, Value, java_text};
 use crate::{Converter, DataError, Work};
@@ -33,9 +34,13 @@ pub(super) static STRING: ConverterClass = ConverterClass {
     name: "org.apache.kafka.connect.storage.StringConverter",
     properties: &[ENCODING],
     uses_registry: false,
-    make: |config, _, _| {
+    make: |config, role, _| {
         let schema = Arc::new(Schema::new(Type::String).optional());
-        Ok(Arc::new(StringConverter { schema, encoding: Encoding::from_config(config)? }))
+        Ok(Arc::new(StringConverter {
+            schema,
+            encoding: Encoding::from_config(config)?,
+            is_header: role == Role::Header,
+        }))
     },
 };
 
@@ -44,7 +49,10 @@ pub(super) static BYTE_ARRAY: ConverterClass = ConverterClass {
     name: "org.apache.kafka.connect.converters.ByteArrayConverter",
     properties: &[],
     uses_registry: false,
-    make: |_, _, _| Ok(Arc::new(ByteArrayConverter { schema: Arc::new(Schema::new(Type::Bytes).optional()) })),
+    make: |_, role, _| {
+        let schema = Arc::new(Schema::new(Type::Bytes).optional());
+        Ok(Arc::new(ByteArrayConverter { schema, is_header: role == Role::Header }))
+    },
 };
 
 /// The class of the converter of booleans.
@@ -55,7 +63,7 @@ pub(super) static BOOLEAN: ConverterClass = ConverterClass {
     make: |_, _, _| Ok(Arc::new(BooleanConverter { schema: Arc::new(Schema::new(Type::Boolean).optional()) })),
 };
 
-/// A character set. A byte or a character that it does not have is replaced.
+/// A character set.
 #[derive(Debug, Clone, Copy)]
 enum Encoding {
     Utf8,
@@ -80,38 +88,27 @@ impl Encoding {
         })
     }
 
-    fn encode(self, text: String) -> Vec<u8> {
+    fn encode(self, text: String) -> Option<Vec<u8>> {
         match self {
-            Self::Utf8 => text.into_bytes(),
-            Self::Bytes(last) => {
-                text.chars().map(|c| u8::try_from(c).ok().filter(|_| c <= last).unwrap_or(b'?')).collect()
-            }
+            Self::Utf8 => Some(text.into_bytes()),
+            Self::Bytes(last) => text.chars().map(|c| u8::try_from(c).ok().filter(|_| c <= last)).collect(),
             Self::Utf16 { big_endian, marked } => {
                 let units = marked.then_some(0xfeff).into_iter().chain(text.encode_utf16());
-                units.flat_map(|unit| if big_endian { unit.to_be_bytes() } else { unit.to_le_bytes() }).collect()
+                Some(units.flat_map(|unit| if big_endian { unit.to_be_bytes() } else { unit.to_le_bytes() }).collect())
             }
         }
     }
 
-    fn decode(self, bytes: &[u8]) -> String {
+    fn decode(self, bytes: &[u8]) -> Option<String> {
         match self {
-            Self::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
-            Self::Bytes(last) => bytes
-                .iter()
-                .map(|byte| char::from(*byte))
-                .map(|c| if c <= last { c } else { char::REPLACEMENT_CHARACTER })
-                .collect(),
-            Self::Utf16 { big_endian, marked } => {
-                let (big_endian, bytes) = match bytes {
-                    [0xfe, 0xff, rest @ ..] if marked => (true, rest),
-                    [0xff, 0xfe, rest @ ..] if marked => (false, rest),
-                    _ => (big_endian, bytes),
-                };
-                let (pairs, _) = bytes.as_chunks();
-                let unit =
-                    |pair: &[u8; 2]| if big_endian { u16::from_be_bytes(*pair) } else { u16::from_le_bytes(*pair) };
-                String::from_utf16_lossy(&pairs.iter().map(unit).collect::<Vec<_>>())
-            }
+            Self::Utf8 => str::from_utf8(bytes).ok().map(str::to_owned),
+            Self::Bytes(last) => bytes.iter().map(|byte| Some(char::from(*byte)).filter(|c| *c <= last)).collect(),
+            Self::Utf16 { big_endian, marked } => match bytes {
+                [0xfe, 0xff, rest @ ..] if marked => String::from_utf16be(rest).ok(),
+                [0xff, 0xfe, rest @ ..] if marked => String::from_utf16le(rest).ok(),
+                _ if big_endian => String::from_utf16be(bytes).ok(),
+                _ => String::from_utf16le(bytes).ok(),
+            },
         }
     }
 }
@@ -120,6 +117,7 @@ impl Encoding {
 struct StringConverter {
     schema: Arc<Schema>,
     encoding: Encoding,
+    is_header: bool,
 }
 
 impl Converter for StringConverter {
@@ -129,27 +127,41 @@ impl Converter for StringConverter {
             Value::String(text) => Some(text.clone()),
             value => Some(java_text(data.schema.as_deref(), value)),
         };
-        Box::pin(std::future::ready(Ok(text.map(|text| self.encoding.encode(text)))))
+        let unfit = || DataError::new("the text has a character that converter.encoding lacks; set it to UTF-8");
+        Box::pin(std::future::ready(text.map(|text| self.encoding.encode(text).ok_or_else(unfit)).transpose()))
     }
 
     fn to_data<'a>(&'a self, _: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>> {
-        let value = bytes.map_or(Value::Null, |bytes| Value::String(self.encoding.decode(bytes)));
-        Box::pin(std::future::ready(Ok(Data { schema: Some(self.schema.clone()), value })))
+        let value = match bytes.map(|bytes| self.encoding.decode(bytes)) {
+            None => Ok(Value::Null),
+            Some(Some(text)) => Ok(Value::String(text)),
+            Some(None) if self.is_header => {
+                return Box::pin(std::future::ready(Ok(bytes.map_or(Data::NULL, header::binary))));
+            }
+            Some(None) => Err(DataError::new(
+                "the bytes are not valid text in converter.encoding, which is UTF-8 by default; set it to their \
+                 encoding, or use ByteArrayConverter",
+            )),
+        };
+        Box::pin(std::future::ready(value.map(|value| Data { schema: Some(self.schema.clone()), value })))
     }
 }
 
 #[derive(Debug)]
 struct ByteArrayConverter {
     schema: Arc<Schema>,
+    is_header: bool,
 }
 
 impl ByteArrayConverter {
-    fn write(data: &Data) -> Result<Option<Vec<u8>>, DataError> {
+    fn write(&self, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
         match &data.value {
             Value::Null => check_schema("ByteArrayConverter", data, &Type::Bytes).map(|()| None),
             Value::Bytes(bytes) => {
                 check_schema("ByteArrayConverter", data, &Type::Bytes).map(|()| Some(bytes.to_vec()))
             }
+            // Transformations add headers that are not bytes.
+            _ if self.is_header => header::bytes(data),
             other => Err(unfit("ByteArrayConverter", other)),
         }
     }
@@ -157,11 +169,11 @@ impl ByteArrayConverter {
 
 impl Converter for ByteArrayConverter {
     fn to_bytes<'a>(&'a self, _: &'a str, data: &'a Data) -> Work<'a, Result<Option<Vec<u8>>, DataError>> {
-        Box::pin(std::future::ready(Self::write(data)))
+        Box::pin(std::future::ready(self.write(data)))
     }
 
     fn bytes_now(&self, data: &Data) -> Option<Result<Option<Vec<u8>>, DataError>> {
-        Some(Self::write(data))
+        Some(self.write(data))
     }
 
     fn to_data<'a>(&'a self, _: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>> {

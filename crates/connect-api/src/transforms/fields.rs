@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::DataError;
 use crate::config::{Config, ConfigKey, ConfigType, Importance, InvalidConfig, Valid};
 use crate::data::{Data, Field, Schema, Type, Value};
-use crate::warnings::TRANSFORMATION;
 
 /// How many schemas a transformation remembers with what it made of them.
 const MAX_REMEMBERED: usize = 16;
@@ -15,10 +14,10 @@ const MAX_REMEMBERED: usize = 16;
 pub(super) const REPLACE_NULL: ConfigKey = ConfigKey {
     name: "replace.null.with.default",
     kind: ConfigType::Boolean,
-    default: Some("true"),
+    default: Some("false"),
     valid: Valid::Any,
     importance: Importance::Medium,
-    doc: "Whether null is replaced with the field's default value.",
+    doc: "Whether the null of an optional field is replaced with the field's default value.",
 };
 
 /// Data that has fields, which is a struct with its schema, or a map without one.
@@ -49,18 +48,12 @@ pub(super) fn is_null(value: &Value) -> bool {
     matches!(value, Value::Null)
 }
 
-/// A field's value, or its default if it is null and `replaces_null`.
+/// A field's value, or the [default](Schema::default_for_null) that replaces its null.
 pub(super) fn or_default(value: Value, field: &Field, replaces_null: bool) -> Value {
-    match &field.schema.default {
-        Some(default) if replaces_null && is_null(&value) => {
-            TRANSFORMATION.null_in(field);
-            default.clone()
-        }
-        _ => value,
-    }
+    if is_null(&value) { field.schema.default_for_null(replaces_null).cloned().unwrap_or(value) } else { value }
 }
 
-/// All values of a struct; those that are null are replaced by the defaults of their fields if `replaces_null`.
+/// [`or_default`] for all values of a struct.
 pub(super) fn all_or_default(mut values: Vec<Value>, schema: &Schema, replaces_null: bool) -> Vec<Value> {
     values.truncate(schema.fields().len());
     for (value, field) in values.iter_mut().zip(schema.fields()) {

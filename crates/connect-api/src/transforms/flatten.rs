@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::fields::{Fields, Remembered, is_null, or_default, with_fields};
+use super::fields::{Fields, REPLACE_NULL, Remembered, is_null, or_default, with_fields};
 use super::part::{Change, Rest};
 use crate::DataError;
 use crate::config::{Config, ConfigKey, ConfigType, Importance, InvalidConfig, Valid};
@@ -28,14 +28,19 @@ const DELIMITER: ConfigKey = ConfigKey {
 #[derive(Debug)]
 pub(super) struct Flatten {
     delimiter: String,
+    replaces_null: bool,
     schemas: Remembered,
 }
 
 impl Change for Flatten {
-    const PROPERTIES: &'static [ConfigKey] = &[DELIMITER];
+    const PROPERTIES: &'static [ConfigKey] = &[DELIMITER, REPLACE_NULL];
 
     fn new(config: &Config) -> Result<Self, InvalidConfig> {
-        Ok(Self { delimiter: config.string(&DELIMITER)?, schemas: Remembered::default() })
+        Ok(Self {
+            delimiter: config.string(&DELIMITER)?,
+            replaces_null: config.boolean(&REPLACE_NULL)?,
+            schemas: Remembered::default(),
+        })
     }
 
     fn change(&mut self, data: Data, _: &mut Rest) -> Result<Data, DataError> {
@@ -58,7 +63,7 @@ impl Change for Flatten {
                     with_fields(schema, fields)
                 })?;
                 let mut flat = Vec::with_capacity(flat_schema.fields().len());
-                add_values(&schema, Value::Struct(values), &mut flat);
+                add_values(&schema, Value::Struct(values), self.replaces_null, &mut flat);
                 Ok(Data { schema: Some(flat_schema), value: Value::Struct(flat) })
             }
         }
@@ -161,13 +166,13 @@ fn add_fields(
 
 /// Adds the values of a struct; that of a null struct are null. The schema has been flattened, so that depth and number
 /// are within their bounds.
-fn add_values(schema: &Schema, value: Value, flat: &mut Vec<Value>) {
+fn add_values(schema: &Schema, value: Value, replaces_null: bool, flat: &mut Vec<Value>) {
     let mut values = if let Value::Struct(values) = value { Some(values.into_iter()) } else { None };
     for field in schema.fields() {
         let value = values.as_mut().map(|values| values.next().unwrap_or(Value::Null));
         match (&field.schema.kind, value) {
-            (Type::Struct(_), value) => add_values(&field.schema, value.unwrap_or(Value::Null), flat),
-            (_, Some(value)) => flat.push(or_default(value, field, true)),
+            (Type::Struct(_), value) => add_values(&field.schema, value.unwrap_or(Value::Null), replaces_null, flat),
+            (_, Some(value)) => flat.push(or_default(value, field, replaces_null)),
             (_, None) => flat.push(Value::Null),
         }
     }

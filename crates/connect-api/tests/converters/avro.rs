@@ -11,7 +11,8 @@ use super::{config, data, now, show};
 
 fn converter(properties: &[(&str, &str)]) -> (Arc<dyn Converter>, Arc<MemorySchemaStore>) {
     let store = Arc::new(MemorySchemaStore::default());
-    let mut properties = properties.to_vec();
+    let java_defaults = [("ignore.default.for.nullables", "false")];
+    let mut properties = [&java_defaults, properties].concat();
     properties.push(("schema.registry.url", "http://registry"));
     let class = find("io.confluent.connect.avro.AvroConverter").unwrap();
     (class.make(&config(&properties), Role::Value, Some(store.clone())).unwrap(), store)
@@ -372,7 +373,7 @@ fn a_decimal_keeps_its_value_if_the_registered_scale_differs() {
             assert!(read.ends_with(expected), "{latest}: {read}");
         }
         for scale in [0, 3] {
-            assert!(write(scale, 125).unwrap_err().0.contains("whose scale is 2"));
+            assert!(write(scale, 125).unwrap_err().message.contains("whose scale is 2"));
         }
     }
 }

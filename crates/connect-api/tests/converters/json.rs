@@ -65,7 +65,7 @@ const SCHEMA: &str = concat!(
     r#""optional":false,"name":"com.x.Rec","version":3,"doc":"A record"}"#,
 );
 const PAYLOAD: &str = concat!(
-    r#"{"a":1,"b":null,"c":7,"d":"+x4=","t":1700000000123,"x":"AAH/","l":[1,-2],"m":{"y":true},"#,
+    r#"{"a":1,"b":null,"c":null,"d":"+x4=","t":1700000000123,"x":"AAH/","l":[1,-2],"m":{"y":true},"#,
     r#""k":[[1,"one"],[2,null]],"i":{"n":1.0E21}}"#,
 );
 
@@ -75,11 +75,7 @@ fn a_record_has_kafkas_envelope_and_leads_back_to_the_record() {
     let expected = format!(r#"{{"schema":{SCHEMA},"payload":{PAYLOAD}}}"#);
     for _ in 0..2 {
         assert_eq!(written(&*json, &record()).unwrap(), expected);
-        let mut back = record();
-        if let Value::Struct(values) = &mut back.value {
-            values[2] = Value::Int64(7);
-        }
-        assert_eq!(now(json.to_data("t", Some(expected.as_bytes()))).unwrap(), back);
+        assert_eq!(now(json.to_data("t", Some(expected.as_bytes()))).unwrap(), record());
     }
 }
 
@@ -87,7 +83,7 @@ fn a_record_has_kafkas_envelope_and_leads_back_to_the_record() {
 fn properties_change_what_is_written() {
     let written = |name, value| written(&*converter("Json", &[(name, value)]), &record()).unwrap();
     assert_eq!(written("schemas.enable", "false"), PAYLOAD);
-    assert!(written("replace.null.with.default", "false").contains(r#""b":null,"c":null,"#));
+    assert!(written("replace.null.with.default", "true").contains(r#""b":null,"c":7,"#));
     assert!(written("decimal.format", "numeric").contains(r#""d":-12.50,"#));
 }
 
@@ -300,7 +296,7 @@ fn empty_objects_do_not_fill_a_wide_struct_without_end() {
         read(&*converter("org.apache.kafka.connect.json.JsonConverter", &[]), &text).map(drop)
     };
     assert_eq!(objects(10), Ok(()));
-    assert!(objects(300_000).unwrap_err().0.contains("filling in the missing fields"));
+    assert!(objects(300_000).unwrap_err().message.contains("filling in the missing fields"));
 }
 
 #[test]
@@ -314,5 +310,5 @@ fn the_defaults_of_a_schema_have_one_limit() {
         now(converter("org.apache.kafka.connect.json.JsonConverter", &[]).to_data("t", Some(text.as_bytes()))).map(drop)
     };
     assert_eq!(nested(1), Ok(()));
-    assert!(nested(10).unwrap_err().0.contains("filling in the missing fields"));
+    assert!(nested(10).unwrap_err().message.contains("filling in the missing fields"));
 }

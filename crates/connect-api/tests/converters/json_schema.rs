@@ -150,7 +150,7 @@ fn schemas_of_other_writers_are_understood() {
         (r#"{"additionalProperties":{"type":"integer"}}"#, r#"{"a":1}"#, Some("{string: int64} {a=1}")),
     ];
     for (schema, json, expected) in cases {
-        let (converter, store) = converter(&[]);
+        let (converter, store) = converter(&[("preserve.additional.properties", "false")]);
         store.add("other", SchemaType::Json, schema).unwrap();
         let bytes = [&[0, 0, 0, 0, 1], json.as_bytes()].concat();
         let read = now(converter.to_data("t", Some(&bytes))).map(|data| show(&data));
@@ -184,7 +184,7 @@ fn a_null_without_a_schema_is_no_data() {
 fn read_with(properties: &[(&str, &str)], schema: &str, json: &str) -> Result<Data, String> {
     let (converter, store) = converter(properties);
     store.add("other", SchemaType::Json, schema).unwrap();
-    now(converter.to_data("t", Some(&[&[0, 0, 0, 0, 1], json.as_bytes()].concat()))).map_err(|error| error.0)
+    now(converter.to_data("t", Some(&[&[0, 0, 0, 0, 1], json.as_bytes()].concat()))).map_err(|error| error.message)
 }
 
 #[test]
@@ -208,8 +208,10 @@ fn a_union_takes_the_branch_that_the_value_is_valid_for() {
 fn undeclared_properties_and_nulls_can_be_preserved() {
     let schema = r#"{"properties":{"a":{"oneOf":[{"type":"null"},{"type":"string","default":"new"}]}}}"#;
     let json = r#"{"a":null,"b":[1.10]}"#;
-    assert_eq!(read_with(&[], schema, json).unwrap().value, Value::Struct(vec![text("new")]));
-    let exact = [("preserve.additional.properties", "true"), ("ignore.default.for.nullables", "true")];
+    assert!(read_with(&[], schema, json).unwrap_err().contains("does not declare the property b"));
+    let lossy = [("preserve.additional.properties", "false"), ("ignore.default.for.nullables", "false")];
+    assert_eq!(read_with(&lossy, schema, json).unwrap().value, Value::Struct(vec![text("new")]));
+    let exact = [("preserve.additional.properties", "true")];
     let expected = vec![Value::Null, Value::Map(vec![(text("b"), text("[1.10]"))])];
     assert_eq!(read_with(&exact, schema, json).unwrap().value, Value::Struct(expected));
 }

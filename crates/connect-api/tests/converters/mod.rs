@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod avro;
+mod defaults;
 mod headers;
 mod json;
 mod json_schema;

@@ -11,7 +11,8 @@ use super::{config, data, now, show};
 
 fn converter(properties: &[(&str, &str)]) -> (Arc<dyn Converter>, Arc<MemorySchemaStore>) {
     let store = Arc::new(MemorySchemaStore::default());
-    let mut properties = properties.to_vec();
+    let java_defaults = [("ignore.default.for.nullables", "false"), ("optional.for.nullables", "false")];
+    let mut properties = [&java_defaults, properties].concat();
     properties.push(("schema.registry.url", "http://registry"));
     let class = find("io.confluent.connect.protobuf.ProtobufConverter").unwrap();
     (class.make(&config(&properties), Role::Value, Some(store.clone())).unwrap(), store)

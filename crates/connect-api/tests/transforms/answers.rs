@@ -105,7 +105,9 @@ fn expected(case: &Json) -> Answer {
 
 fn found(case: &Json) -> Answer {
     let name = format!("org.apache.kafka.connect.transforms.{}", case.get("type").unwrap().as_str().unwrap());
-    let config = config(case.get("config").unwrap());
+    let mut config = config(case.get("config").unwrap());
+    // The answers were recorded with Kafka's default.
+    config.0.entry("replace.null.with.default".to_owned()).or_insert_with(|| "true".to_owned());
     let record = case.get("in").map(notation::record);
     if let Some(class) = find(PREDICATES, &name) {
         return match (class.make(&config), record) {

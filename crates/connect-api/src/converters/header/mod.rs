@@ -7,7 +7,7 @@ mod print;
 use std::sync::Arc;
 
 use super::class::ConverterClass;
-use crate::data::{Data, Value};
+use crate::data::{Data, Schema, Type, Value};
 use crate::{Converter, DataError, Work};
 
 pub(super) static CLASS: ConverterClass = ConverterClass {
@@ -20,7 +20,12 @@ pub(super) static CLASS: ConverterClass = ConverterClass {
 #[derive(Debug)]
 struct SimpleHeaderConverter;
 
-fn bytes(data: &Data) -> Result<Option<Vec<u8>>, DataError> {
+/// A header value that is not text. It does not make its record invalid, because most sinks ignore headers.
+pub(super) fn binary(bytes: &[u8]) -> Data {
+    Data { schema: Some(Arc::new(Schema::new(Type::Bytes))), value: Value::Bytes(bytes.to_vec().into()) }
+}
+
+pub(super) fn bytes(data: &Data) -> Result<Option<Vec<u8>>, DataError> {
     match &data.value {
         Value::Null => Ok(None),
         value => Ok(Some(print::text(data.schema.as_deref(), value)?.into_bytes())),
@@ -37,7 +42,7 @@ impl Converter for SimpleHeaderConverter {
     }
 
     fn to_data<'a>(&'a self, _: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>> {
-        let data = bytes.map_or(Data::NULL, |bytes| parse::data(&String::from_utf8_lossy(bytes)));
+        let data = bytes.map_or(Data::NULL, |bytes| str::from_utf8(bytes).map_or_else(|_| binary(bytes), parse::data));
         Box::pin(std::future::ready(Ok(data)))
     }
 }

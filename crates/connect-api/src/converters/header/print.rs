@@ -50,7 +50,7 @@ fn write(out: &mut String, schema: Option<&Schema>, value: &Value, depth: usize)
                 out.push_str(if i == 0 { "" } else { "," });
                 quoted(out, &field.name);
                 out.push(':');
-                let value = field.schema.default.as_ref().filter(|_| *value == Value::Null).unwrap_or(value);
+                let value = field.schema.default_for_null(false).filter(|_| *value == Value::Null).unwrap_or(value);
                 write(out, Some(&field.schema), value, depth + 1)?;
             }
             out.push('}');

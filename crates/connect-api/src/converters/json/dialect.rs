@@ -1,7 +1,6 @@
 //! [`Dialect`]: in what the JSON of Kafka and that of the schema registry differ.
 
 use crate::data::{Schema, Type};
-use crate::warnings::{JSON_CONVERTER, REGISTRY_CONVERTER, Warning};
 
 /// The struct of a union in JSON Schema. It has a field for each branch but `null`.
 pub(in crate::converters) const ONE_OF: &str = "io.confluent.connect.json.OneOf";
@@ -26,11 +25,6 @@ pub(in crate::converters) enum Dialect {
 }
 
 impl Dialect {
-    /// The warning about nulls that are replaced with defaults.
-    pub(super) fn warning(self) -> &'static Warning {
-        if self == Self::Kafka { &JSON_CONVERTER } else { &REGISTRY_CONVERTER }
-    }
-
     /// Whether a map with these keys is an object.
     pub(in crate::converters) fn is_object(self, keys: &Schema) -> bool {
         keys.kind == Type::String && (self == Self::Kafka || !keys.is_optional)

@@ -76,9 +76,9 @@ const REPLACE_NULL: ConfigKey = ConfigKey {
     ..key(
         "replace.null.with.default",
         ConfigType::Boolean,
-        "true",
+        "false",
         Valid::Any,
-        "Whether null is replaced with the field's default value.",
+        "Whether the null of an optional field is replaced with the field's default value.",
     )
 };
 

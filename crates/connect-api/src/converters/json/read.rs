@@ -33,6 +33,8 @@ pub(in crate::converters) struct Registered {
     pub(in crate::converters) is_projected: bool,
     /// `preserve.additional.properties`.
     pub(in crate::converters) preserves_additional: bool,
+    /// Whether that property is set to `false`, which permits dropping undeclared properties.
+    pub(in crate::converters) drops_additional: bool,
 }
 
 /// Reads values. JSON of another type than the schema's is an error, as is a number that does not fit.
@@ -86,10 +88,7 @@ impl Reading<'_> {
         let is_missing = node.is_none();
         let Some(node) = node.filter(|node| **node != Node::Null) else {
             return match &schema.default {
-                Some(default) if self.null_is_default => self.filled(default),
-                Some(default) if self.dialect == Dialect::Registry && (is_missing || !schema.is_optional) => {
-                    self.filled(default)
-                }
+                Some(default) if self.null_is_default || is_missing || !schema.is_optional => self.filled(default),
                 // JSON Schema allows an object to lack members.
                 _ if is_missing && self.dialect == Dialect::Registry => self.filled(&Value::Null),
                 _ if schema.is_optional => self.filled(&Value::Null),
@@ -137,7 +136,6 @@ impl Reading<'_> {
                 None => members.iter().rfind(|(name, _)| *name == field.name).map(|(_, node)| node),
             };
             match node {
-                Some(Node::Null) if self.null_is_default => self.dialect.warning().null_in(field),
                 Some(Node::Number(text)) if matches!(field.schema.kind, Type::Float64) && is_rounded(text) => {
                     warnings::ROUNDED.report(&field.name);
                 }
@@ -159,7 +157,13 @@ impl Reading<'_> {
             for (name, node) in last_of_each_name(members).into_iter().filter(|(name, _)| !declared.contains(name)) {
                 match additional {
                     Some(_) => entries.push((Value::String(name.to_owned()), any_json(node))),
-                    None => warnings::UNDECLARED.report(name),
+                    None if whole.is_some_and(|whole| whole.drops_additional) => warnings::UNDECLARED.report(name),
+                    None => {
+                        return Err(DataError::new(format!(
+                            "the schema does not declare the property {name}; set preserve.additional.properties to \
+                             true to keep such properties, or to false to drop them"
+                        )));
+                    }
                 }
             }
         }

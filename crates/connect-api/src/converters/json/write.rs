@@ -95,9 +95,6 @@ impl ValueWriter {
                             None
                         }
                     };
-                    if self.null_is_default && matches!(value, Value::Null) {
-                        self.dialect.warning().null_in(field);
-                    }
                     self.with_keys(out, (Some(&field.schema), inner), value, depth + 1)
                         .map_err(|error| error.context(&field.name))?;
                 }
@@ -114,10 +111,8 @@ impl ValueWriter {
     }
 
     fn null(self, out: &mut String, schema: Option<&Schema>, depth: usize) -> Result<(), DataError> {
-        match schema.map(|schema| (schema, &schema.default)) {
-            Some((schema, Some(default))) if self.null_is_default && *default != Value::Null => {
-                self.value(out, Some(schema), default, depth + 1)
-            }
+        match schema.map(|schema| (schema, schema.default_for_null(self.null_is_default))) {
+            Some((schema, Some(default))) => self.value(out, Some(schema), default, depth + 1),
             Some((schema, _)) if !schema.is_optional => {
                 Err(DataError::new(format!("a required {} is null", schema.kind.name())))
             }

@@ -109,8 +109,8 @@ pub(super) const ID_STRICT: ConfigKey = key(
 pub(super) const IGNORE_DEFAULT: ConfigKey = key(
     "ignore.default.for.nullables",
     ConfigType::Boolean,
-    "false",
-    "Whether null is preserved in fields that have a default value.",
+    "true",
+    "Whether null is preserved in optional fields that have a default value.",
 );
 pub(in crate::converters) const CACHE_SIZE: ConfigKey =
     key("schemas.cache.config", ConfigType::Int, "1000", "The maximum number of schemas that the converter caches.");

@@ -183,10 +183,10 @@ pub(in super::super) struct EventRouter {
 struct Row<'r>(&'r Schema, &'r [Value]);
 
 impl Row<'_> {
-    /// A column with its schema. A null is replaced by the column's default.
+    /// A column with its schema.
     fn get(&self, name: &str) -> Option<Data> {
         let (column, value) = self.0.fields().iter().zip(self.1).find(|(column, _)| column.name == name)?;
-        Some(Data { schema: Some(Arc::clone(&column.schema)), value: or_default(value.clone(), column, true) })
+        Some(Data { schema: Some(Arc::clone(&column.schema)), value: or_default(value.clone(), column, false) })
     }
 
     fn required(&self, name: &str) -> Result<Data, DataError> {

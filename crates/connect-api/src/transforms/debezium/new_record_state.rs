@@ -6,7 +6,6 @@ use super::super::fields::{REPLACE_NULL, Remembered, all_or_default, is_null, po
 use super::envelope::{Envelope, field};
 use crate::config::{Config, ConfigKey, ConfigType, Importance, InvalidConfig, Valid};
 use crate::data::{Data, Field, Record, Schema, Type, Value, java_text};
-use crate::warnings::TRUNCATE_DROPPED;
 use crate::{DataError, Transformation};
 
 /// The field that tells deleted rows from others.
@@ -18,7 +17,8 @@ const DELETES: ConfigKey = ConfigKey {
     default: Some("tombstone"),
     valid: Valid::OneOf(&["drop", "tombstone", "rewrite", "rewrite-with-tombstone", "delete-to-tombstone"]),
     importance: Importance::Medium,
-    doc: "How to handle delete events and the tombstones that follow them.",
+    doc: "How to handle delete events and the tombstones that follow them. \
+          `tombstone` and `delete-to-tombstone` are equivalent.",
 };
 const ROUTE: ConfigKey = ConfigKey {
     name: "route.by.field",
@@ -61,6 +61,11 @@ const DROP_OPTIONAL: ConfigKey = ConfigKey {
     doc: "Whether only optional fields are dropped.",
     ..DROP_FROM_KEY
 };
+const DROP_TRUNCATIONS: ConfigKey = ConfigKey {
+    name: "drop.truncate.events",
+    doc: "Whether truncate events are dropped, so that the target keeps its rows. Otherwise, they stop the task.",
+    ..DROP_FROM_KEY
+};
 
 pub(in super::super) const PROPERTIES: &[ConfigKey] = &[
     DELETES,
@@ -72,6 +77,7 @@ pub(in super::super) const PROPERTIES: &[ConfigKey] = &[
     DROP_HEADER,
     DROP_FROM_KEY,
     DROP_OPTIONAL,
+    DROP_TRUNCATIONS,
     REPLACE_NULL,
 ];
 
@@ -80,8 +86,8 @@ pub(in super::super) const PROPERTIES: &[ConfigKey] = &[
 enum Deletes {
     /// No record is left.
     Drop,
-    /// A record without a value is left, with the schema of rows or without one.
-    Tombstone { has_schema: bool },
+    /// A record without a value is left. It has no schema either, or a converter could write it as the text `null`.
+    Tombstone,
     /// The old row is left, and says that it is deleted.
     Rewrite { keeps_tombstones: bool },
 }
@@ -140,6 +146,7 @@ pub(in super::super) struct ExtractNewRecordState {
     drop_header: Option<String>,
     drops_from_key: bool,
     drops_required: bool,
+    drops_truncations: bool,
     replaces_null: bool,
     /// The schemas of rows by those of events.
     schemas: Remembered,
@@ -157,8 +164,7 @@ impl ExtractNewRecordState {
                 "drop" => Deletes::Drop,
                 "rewrite" => Deletes::Rewrite { keeps_tombstones: false },
                 "rewrite-with-tombstone" => Deletes::Rewrite { keeps_tombstones: true },
-                "delete-to-tombstone" => Deletes::Tombstone { has_schema: false },
-                _ => Deletes::Tombstone { has_schema: true },
+                _ => Deletes::Tombstone,
             },
             route: text(&ROUTE)?,
             fields: references(&ADD_FIELDS, &ADD_FIELDS_PREFIX)?,
@@ -166,6 +172,7 @@ impl ExtractNewRecordState {
             drop_header: text(&DROP_HEADER)?,
             drops_from_key: config.boolean(&DROP_FROM_KEY)?,
             drops_required: !config.boolean(&DROP_OPTIONAL)?,
+            drops_truncations: config.boolean(&DROP_TRUNCATIONS)?,
             replaces_null: config.boolean(&REPLACE_NULL)?,
             schemas: Remembered::default(),
         })
@@ -254,16 +261,18 @@ impl Transformation for ExtractNewRecordState {
         let (after, before) = (event.row("after"), event.row("before"));
         if after.is_none() && event.operation() == "t" {
             let table = java_text(None, &Reference::parse("table", "").value(&event));
-            TRUNCATE_DROPPED.report_and_log(&format!("table {table} in topic {}", record.topic));
+            if !self.drops_truncations {
+                return Err(DataError::needs_operator(format!(
+                    "table {table} was truncated, which a row cannot express; truncate the target, and set \
+                     drop.truncate.events=true on the ExtractNewRecordState transformation"
+                )));
+            }
         }
         record.value = match (after, before, self.deletes) {
             (None, None, _) | (None, _, Deletes::Drop) => return Ok(None),
             (Some((schema, values)), ..) => self.row(&event, (schema, values), false)?,
             (None, Some((schema, values)), Deletes::Rewrite { .. }) => self.row(&event, (schema, values), true)?,
-            (None, _, Deletes::Tombstone { has_schema }) => {
-                let schema = event.field("after").map(|(schema, _)| Arc::clone(schema)).filter(|_| has_schema);
-                Data { schema, value: Value::Null }
-            }
+            (None, _, Deletes::Tombstone) => Data::NULL,
         };
         if let Some(route) = &self.route
             && let Some((schema, values)) = after.or(before)

@@ -49,6 +49,7 @@ impl<'f> Language<'f> {
             SchemaType::Avro => {}
             SchemaType::Json => {
                 set("decimal.format", "NUMERIC");
+                set("preserve.additional.properties", "false");
             }
             SchemaType::Protobuf => match self.format.text(NULLABLE_REPRESENTATION) {
                 Some("optional") => {
@@ -57,7 +58,9 @@ impl<'f> Language<'f> {
                 Some("wrapper") => {
                     set("wrapper.for.nullables", "true");
                 }
-                _ => {}
+                _ => {
+                    set("optional.for.nullables", "false");
+                }
             },
         }
         if let Some(id) = schema_id {

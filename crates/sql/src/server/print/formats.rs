@@ -162,7 +162,11 @@ impl Formats {
 
     fn converter(&self, class: &str, schemas: Option<Arc<dyn SchemaStore>>) -> Result<Arc<dyn Converter>, DataError> {
         // The converter asks for an address, though it has the client.
-        let config = [("schema.registry.url", "http://schema-registry"), ("schemas.enable", "false")];
+        let config = [
+            ("schema.registry.url", "http://schema-registry"),
+            ("schemas.enable", "false"),
+            ("preserve.additional.properties", "false"),
+        ];
         let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         find(class).ok_or_else(|| DataError::new("the converter is unknown"))?.make(&config, self.role, schemas)
     }

@@ -10,7 +10,6 @@ use serde_json::Number;
 use super::options::{ANYTHING, Options, UNION};
 use crate::DataError;
 use crate::data::{Decimal, Logical, Schema, Type, Value};
-use crate::warnings::REGISTRY_CONVERTER;
 
 /// Writes values with a schema of Avro, which can be another than the one made from Connect's schema.
 #[derive(Clone, Copy)]
@@ -156,12 +155,8 @@ impl ValueWriter<'_> {
                 let member = |field: &AvroField| {
                     let json = match (own.get(&field.name), &field.default) {
                         (Some((own, value)), _) => {
-                            let default = own
-                                .schema
-                                .default
-                                .as_ref()
-                                .filter(|_| **value == Value::Null && self.options.null_is_default)
-                                .inspect(|_| REGISTRY_CONVERTER.null_in(own));
+                            let default = own.schema.default_for_null(self.options.null_is_default);
+                            let default = default.filter(|_| **value == Value::Null);
                             self.value(&field.field_type, Some(&own.schema), default.unwrap_or(value))
                         }
                         (None, Some(default)) => Ok(self.with_branches(&field.field_type, default)),

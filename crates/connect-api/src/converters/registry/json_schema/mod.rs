@@ -108,8 +108,14 @@ impl JsonSchemaConverter {
         }
         let unions = (!branches.is_empty()).then(|| Unions::new(json, branches));
         let bytes = memory_bytes(&schema) + unions.as_ref().map_or(0, Unions::memory_bytes);
-        let preserves_additional = self.options.preserves_additional;
-        let registered = Arc::new(Registered { schema, unions, is_projected: target.is_some(), preserves_additional });
+        let Options { preserves_additional, drops_additional, .. } = self.options;
+        let registered = Arc::new(Registered {
+            schema,
+            unions,
+            is_projected: target.is_some(),
+            preserves_additional,
+            drops_additional,
+        });
         self.schemas.try_put(key, Arc::clone(&registered), bytes);
         Ok(registered)
     }

@@ -34,7 +34,8 @@ pub(super) const PRESERVE: ConfigKey = key(
     "preserve.additional.properties",
     ConfigType::Boolean,
     "false",
-    "Whether undeclared properties are read into a map named `__connect_additional_properties__`.",
+    "Whether undeclared properties are read into a map named `__connect_additional_properties__`. \
+     They are dropped only if this property is set to `false`, and otherwise make their record invalid.",
 );
 pub(super) const DECIMAL_FORMAT: ConfigKey = ConfigKey {
     valid: Valid::OneOf(&["BASE64", "NUMERIC"]),
@@ -52,6 +53,7 @@ pub(super) const DECIMAL_FORMAT: ConfigKey = ConfigKey {
 pub(in crate::converters) struct Options {
     pub(super) allows_additional: bool,
     pub(super) preserves_additional: bool,
+    pub(super) drops_additional: bool,
     pub(super) has_optional_members: bool,
     pub(super) flattens_singletons: bool,
     pub(super) null_is_default: bool,
@@ -69,6 +71,7 @@ impl Options {
             null_is_default: !config.boolean(&IGNORE_DEFAULT)?,
             numeric_decimals: config.string(&DECIMAL_FORMAT)?.eq_ignore_ascii_case("NUMERIC"),
             preserves_additional: config.boolean(&PRESERVE)?,
+            drops_additional: config.0.contains_key(PRESERVE.name),
             omits_nulls: false,
         })
     }

@@ -51,9 +51,13 @@ pub(in crate::converters) static CLASS: ConverterClass = ConverterClass {
 };
 
 pub(super) fn converter(config: &Config, registry: Registry) -> Result<Arc<dyn Converter>, DataError> {
+    let options = Options::new(config)?;
+    // Without the label `optional`, readers would see a null as zero.
+    let adds_labels = registry.may_register && !options.has_wrappers && !config.0.contains_key(options::OPTIONAL.name);
     Ok(Arc::new(ProtobufConverter {
         registry,
-        options: Options::new(config)?,
+        options,
+        writing: Options { has_labels: options.has_labels || adds_labels, ..options },
         writers: cache(config)?,
         readers: cache(config)?,
     }))
@@ -99,6 +103,8 @@ struct Writer {
 struct ProtobufConverter {
     registry: Registry,
     options: Options,
+    /// The options for defining schemas and writing values.
+    writing: Options,
     /// By topic and address of the schema.
     writers: Cache<(String, usize), Arc<Writer>>,
     /// By id and the path to the message.
@@ -150,14 +156,14 @@ impl ProtobufConverter {
         if let Some(writer) = self.writers.get(&key) {
             return Ok(writer);
         }
-        let (own, name) = define(self.options, schema).map_err(unusable)?;
+        let (own, name) = define(self.writing, schema).map_err(unusable)?;
         let own = AnySchema::Protobuf(own);
         let (id, AnySchema::Protobuf(protobuf)) = self.registry.writer(topic, Some(&name), own).await? else {
             return Err(DataError::needs_operator("the latest schema of the subject is not a Protobuf schema"));
         };
         let indexes = protobuf.message_indexes(&name);
         let indexes = indexes.ok_or_else(|| unusable(format!("the latest schema has no message {name}")))?;
-        let message = Message::new(self.options, &protobuf, name).map_err(unusable)?;
+        let message = Message::new(self.writing, &protobuf, name).map_err(unusable)?;
         let writer = Writer { id, indexes: write_message_indexes(&indexes), message, _schema: schema.clone() };
         let writer = Arc::new(writer);
         self.writers.try_put(key, writer.clone(), writer.message.memory_bytes);
@@ -193,7 +199,7 @@ impl Format for ProtobufConverter {
             (Some(schema), _) => schema,
         };
         let writer = self.writer(topic, schema).await?;
-        let encoded = writer.message.encode(self.options, schema, &data.value).map_err(unusable)?;
+        let encoded = writer.message.encode(self.writing, schema, &data.value).map_err(unusable)?;
         Ok(encoded.map(|encoded| framed(writer.id, &[writer.indexes.as_slice(), &encoded].concat())))
     }
 

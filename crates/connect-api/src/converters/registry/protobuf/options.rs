@@ -31,8 +31,13 @@ pub(super) const SCRUB: ConfigKey = key(
 );
 pub(super) const INT_ENUMS: ConfigKey =
     key("int.for.enums", ConfigType::Boolean, "false", "Whether enum constants are represented as integers.");
-pub(super) const OPTIONAL: ConfigKey =
-    key("optional.for.nullables", ConfigType::Boolean, "false", "Whether only fields labeled `optional` are optional.");
+pub(super) const OPTIONAL: ConfigKey = key(
+    "optional.for.nullables",
+    ConfigType::Boolean,
+    "false",
+    "Whether only fields labeled `optional` are optional. Unless it is set to `false`, the schemas that the \
+     converter registers have this label, so that nulls are preserved.",
+);
 pub(super) const WRAPPER: ConfigKey = key(
     "wrapper.for.nullables",
     ConfigType::Boolean,

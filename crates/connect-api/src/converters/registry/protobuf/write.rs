@@ -11,7 +11,7 @@ use super::options::{Options, is_union};
 use super::shape::{Member, Shape, Slot};
 use crate::DataError;
 use crate::data::{DAY_MS, Decimal, Field, Logical, Moment, Schema, Type, Value, java};
-use crate::warnings::{PROTOBUF_NULL, REGISTRY_CONVERTER};
+use crate::warnings::PROTOBUF_NULL;
 
 type Members = Vec<(String, Json)>;
 
@@ -24,11 +24,7 @@ pub(super) struct ValueWriter {
 impl ValueWriter {
     pub(super) fn value(self, shape: &Shape, schema: &Schema, value: &Value) -> Result<Option<Json>, DataError> {
         if *value == Value::Null {
-            return match schema
-                .default
-                .as_ref()
-                .filter(|default| self.options.null_is_default && **default != Value::Null)
-            {
+            return match schema.default_for_null(self.options.null_is_default) {
                 Some(default) => self.value(shape, schema, default),
                 None => Ok(None),
             };
@@ -106,9 +102,6 @@ impl ValueWriter {
             let name = self.options.name(&field.name)?;
             let member =
                 members.get(name.as_str()).ok_or_else(|| DataError::new(format!("the message has no field {name}")))?;
-            if self.options.null_is_default && matches!(value, Value::Null) {
-                REGISTRY_CONVERTER.null_in(field);
-            }
             let json = self.value(&member.shape, &field.schema, value);
             let json = json.map_err(|error| error.context(name))?;
             if json.is_none() && !self.preserves_null(&member.shape) {

@@ -78,7 +78,7 @@ fn only_new_rows_are_events() {
     assert_eq!(apply(&[], event("u", text("x"))), Ok(None));
     assert!(apply(&[("table.op.invalid.behavior", "fatal")], event("u", text("x"))).is_err());
     for column in ["table.field.event.payload", "table.field.event.key"] {
-        assert!(apply(&[(column, "none")], event("c", text("x"))).unwrap_err().0.contains("none"), "{column}");
+        assert!(apply(&[(column, "none")], event("c", text("x"))).unwrap_err().message.contains("none"), "{column}");
     }
     let wrong = Config([("table.fields.additional.placement".to_owned(), "type:nowhere".to_owned())].into());
     assert!(EventRouter::new(&wrong).unwrap_err().cause.contains("nowhere"));

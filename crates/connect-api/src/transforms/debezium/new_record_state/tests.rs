@@ -70,10 +70,17 @@ fn deleted_rows_are_what_the_mode_makes_of_them() {
         assert_eq!(apply(&mode(name), deleted()).is_some(), keeps_delete, "{name}");
         assert_eq!(apply(&mode(name), tombstone()).is_some(), keeps_tombstone, "{name}");
     }
-    assert_eq!(apply(&mode("delete-to-tombstone"), deleted()).unwrap().value, Data::NULL);
+    assert_eq!(apply(&[], deleted()).unwrap().value, Data::NULL);
     let rewritten = apply(&mode("rewrite"), deleted()).unwrap();
     assert_eq!(rewritten.value.value, Value::Struct(vec![Value::Int32(1), text("a"), text("true")]));
-    assert_eq!(apply(&mode("rewrite"), event("t", Value::Null, Value::Null)), None);
+}
+
+#[test]
+fn a_truncate_event_stops_the_task_unless_it_may_be_dropped() {
+    let truncation = || event("t", Value::Null, Value::Null);
+    let error = ExtractNewRecordState::new(&Config::default()).unwrap().apply(truncation(), None).unwrap_err();
+    assert_eq!(error.class, crate::ErrorClass::NeedsOperator);
+    assert_eq!(apply(&[("drop.truncate.events", "true")], truncation()), None);
 }
 
 #[test]

@@ -1,0 +1,44 @@
+//! Where Java's defaults change data, the converters preserve it or reject the record.
+
+use std::sync::Arc;
+
+use ottla_connect_api::MemorySchemaStore;
+use ottla_connect_api::converters::{Role, find};
+use ottla_connect_api::data::{Data, Field, Schema, Type, Value};
+
+use super::{config, converter, data, now};
+
+#[test]
+fn only_a_required_field_gets_its_default_for_a_null() {
+    let defaulted = || Schema { default: Some(Value::Int32(7)), ..Schema::new(Type::Int32) };
+    let fields = [("a", defaulted().optional()), ("b", Schema::new(Type::Int32).optional()), ("c", defaulted())];
+    let fields = fields.map(|(name, schema)| Field { name: name.to_owned(), schema: Arc::new(schema) });
+    let row = data(Schema::new(Type::Struct(fields.into())).named("Row"), Value::Struct(vec![Value::Null; 3]));
+    for class in ["Json", "Avro", "JsonSchema", "Protobuf"] {
+        let (properties, store) = (config(&[("schema.registry.url", "http://registry")]), MemorySchemaStore::default());
+        let converter = find(class).unwrap().make(&properties, Role::Value, Some(Arc::new(store))).unwrap();
+        let bytes = now(converter.to_bytes("t", &row)).unwrap();
+        let copy = now(converter.to_data("t", bytes.as_deref())).unwrap();
+        assert_eq!(copy.value, Value::Struct(vec![Value::Null, Value::Null, Value::Int32(7)]), "{class}");
+    }
+}
+
+#[test]
+fn text_that_its_encoding_lacks_is_rejected() {
+    let string = |encoding| converter("String", &[("converter.encoding", encoding)]);
+    for (encoding, bytes) in [("UTF-8", &b"M\xfcller"[..]), ("US-ASCII", b"\xfc"), ("UTF-16BE", b"\0a\0")] {
+        assert!(now(string(encoding).to_data("t", Some(bytes))).is_err(), "{encoding}");
+    }
+    let euro = Data { schema: None, value: Value::String("€".to_owned()) };
+    assert!(now(string("ISO-8859-1").to_bytes("t", &euro)).is_err());
+}
+
+#[test]
+fn a_header_that_is_not_text_keeps_its_bytes() {
+    for class in ["SimpleHeader", "String", "ByteArray"] {
+        let converter = find(class).unwrap().make(&config(&[]), Role::Header, None).unwrap();
+        assert_eq!(now(converter.to_data("t", Some(b"\xfc"))).unwrap().value, Value::Bytes(vec![0xfc].into()));
+        let added = Data { schema: None, value: Value::String("text".to_owned()) };
+        assert_eq!(now(converter.to_bytes("t", &added)).unwrap().unwrap(), b"text");
+    }
+}
