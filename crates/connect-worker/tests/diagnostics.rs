@@ -9,8 +9,8 @@ use serde_json::json;
 
 use crate::support::{binary, eventually, get, is_in_state, send, with_configured_node, with_node};
 
-const RECORD: &str = r#"{"payload":{"status":null},
-    "schema":{"type":"struct","fields":[{"field":"status","type":"string","optional":true,"default":"new"}]}}"#;
+const RECORD: &str = r#"{"payload":{"id":9007199254740993},
+    "schema":{"type":"struct","fields":[{"field":"id","type":"double"}]}}"#;
 
 #[test]
 fn every_worker_shows_the_counts_of_each_task() {
@@ -46,12 +46,12 @@ fn every_worker_shows_the_counts_of_each_task() {
             }
             metrics += &get(rest, "/metrics").await.text;
         }
-        let sample = r#"_diagnostics_total{connector="a",task="0",code="null_replaced_with_default"} 3"#;
+        let sample = r#"_diagnostics_total{connector="a",task="0",code="json_integer_rounded"} 3"#;
         assert_eq!(metrics.matches(sample).count(), 1, "{metrics}");
         for command in [&["doctor"][..], &["connector", "describe", "a"]] {
             let addresses = ["-b", &node.bootstrap(), "--connect", &format!("http://{rest}")];
             let output = Command::new(binary().unwrap()).args(command).args(addresses).output().unwrap();
-            assert!(String::from_utf8_lossy(&output.stdout).contains("status: replaced NULL"), "{output:?}");
+            assert!(String::from_utf8_lossy(&output.stdout).contains("id: rounded an integer"), "{output:?}");
         }
 
         send(rest, "PUT /connectors/a/pause", &json!({})).await;

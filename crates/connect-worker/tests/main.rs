@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod allowed_paths;
+mod copies;
 mod custom_sink;
 mod diagnostics;
 mod distributed;

@@ -350,11 +350,6 @@ pub(crate) const MONGODB_FLOAT: Warning = Warning {
     message: "rounded a number to the floating-point type of its field",
     remedy: "use a wider type in the output schema",
 };
-pub(crate) const INVALID_UTF8: Warning = Warning {
-    code: "value_changed",
-    message: "replaced bytes that are not valid UTF-8",
-    remedy: "write the source's text in UTF-8",
-};
 pub(crate) const REDIS_TYPE: Warning = Warning {
     code: "value_replaced_with_null",
     message: "the records of keys with this type lack the value",

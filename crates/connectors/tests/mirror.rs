@@ -222,13 +222,9 @@ fn a_worker_replicates_records_groups_and_heartbeats() {
         source.alter_group_offsets("kitchen", &committed).await.unwrap();
 
         let connector = |class: &str| {
-            let bytes = "org.apache.kafka.connect.converters.ByteArrayConverter";
             clusters.config(&[
                 ("name", class),
                 ("connector.class", class),
-                ("key.converter", bytes),
-                ("value.converter", bytes),
-                ("header.converter", bytes),
                 ("emit.checkpoints.interval.seconds", "1"),
                 ("sync.group.offsets.enabled", "true"),
                 ("sync.group.offsets.interval.seconds", "1"),

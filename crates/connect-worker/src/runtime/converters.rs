@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::{Config, InvalidConfig};
+use ottla_connect_api::connector::Plugin;
 use ottla_connect_api::converters::{ConverterClass, Role, find};
 use ottla_connect_api::warnings::Warning;
 use ottla_connect_api::{Converter, DataError, SchemaStore};
@@ -41,6 +42,18 @@ fn default_class(role: Role) -> &'static str {
         Role::Key | Role::Value => "org.apache.kafka.connect.json.JsonConverter",
         Role::Header => "org.apache.kafka.connect.storage.SimpleHeaderConverter",
     }
+}
+
+/// The configuration of a connector, with the converter of its plugin wherever it names none.
+pub(crate) fn with_default_of(plugin: &dyn Plugin, connector: &Config) -> Config {
+    let mut connector = connector.clone();
+    for (role, default) in ROLES.into_iter().filter_map(|role| Some((role, plugin.default_converter()?))) {
+        let class = connector.0.entry(property(role).to_owned()).or_default();
+        if class.trim().is_empty() {
+            default.clone_into(class);
+        }
+    }
+    connector
 }
 
 /// The class of a converter and its properties: those of the connector if it names the class, else those of the worker.

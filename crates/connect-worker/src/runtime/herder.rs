@@ -70,11 +70,14 @@ impl Herder {
         self.context.counters.retain(|unit| wanted.contains_key(unit));
         self.context.failures.retain(|unit| wanted.contains_key(unit));
         for (unit, running) in &self.running {
-            if let Some((_, target)) = wanted.remove(unit) {
+            let Some((spec, target)) = wanted.remove(unit) else { continue };
+            // A task that runs goes on until the connector has replaced it.
+            if target != Target::Started || !spec.is_outdated(state, unit) {
                 running.wish.send_if_modified(|wish| std::mem::replace(wish, target.into()) != target.into());
             }
         }
         for (unit, (spec, target)) in wanted {
+            let target = if spec.is_outdated(state, &unit) { Target::Paused } else { target };
             self.start(unit, spec, target);
         }
         self.forget_removed(state).await;

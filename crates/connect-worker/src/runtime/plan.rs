@@ -36,6 +36,14 @@ pub(crate) struct Spec {
     restarts: u64,
 }
 
+impl Spec {
+    /// Whether this is a task of a connector whose configuration has changed since. Such a task must not start or
+    /// resume, because it would process its backlog with the old configuration.
+    pub(crate) fn is_outdated(&self, state: &State, unit: &Unit) -> bool {
+        state.connector(&unit.connector).is_some_and(|(_, config)| *config != self.connector)
+    }
+}
+
 /// All units of the cluster. A stopped connector is one too: a worker tells that it is stopped.
 pub(crate) fn units(state: &State) -> BTreeMap<Unit, (Spec, Target)> {
     let mut units = BTreeMap::new();

@@ -2,8 +2,6 @@
 
 use ottla_connect_api::DataError;
 
-use crate::warnings;
-
 /// The longest line. A task fails at a longer one, because it must hold a line whole.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 20;
 
@@ -34,7 +32,8 @@ impl Lines {
     }
 
     /// Removes up to `most` lines that have ended. Each comes with its length in bytes, its end included.
-    pub(super) fn take(&mut self, most: usize) -> Vec<(String, usize)> {
+    /// A line that is not valid UTF-8 has no text.
+    pub(super) fn take(&mut self, most: usize) -> Vec<(Option<String>, usize)> {
         let mut lines = Vec::new();
         let mut start = 0;
         while lines.len() < most {
@@ -43,11 +42,7 @@ impl Lines {
                 self.searched = (self.bytes.len() - start).saturating_sub(1);
                 break;
             };
-            let text = std::str::from_utf8(line).map(str::to_owned).unwrap_or_else(|_| {
-                warnings::INVALID_UTF8.report("");
-                String::from_utf8_lossy(line).into_owned()
-            });
-            lines.push((text, len));
+            lines.push((str::from_utf8(line).ok().map(str::to_owned), len));
             start += len;
             self.searched = 0;
         }
@@ -87,7 +82,7 @@ mod tests {
             for chunk in chunks {
                 lines.push(chunk.as_bytes()).unwrap();
                 for (line, bytes) in lines.take(usize::MAX) {
-                    found.push(line);
+                    found.push(line.unwrap());
                     len += bytes;
                 }
             }

@@ -8,7 +8,7 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
 use ottla_connect_api::position::{CompactRecord, OffsetSeries, SourcePosition, expand};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::fs::{self, File};
 use ottla_env::{task, time};
 use ottla_schemas::json::Json;
@@ -32,6 +32,7 @@ struct Settings {
     path: Option<Arc<str>>,
     topic: String,
     batch_size: usize,
+    is_tolerant: bool,
 }
 
 fn settings(config: &Config) -> Result<Settings, DataError> {
@@ -39,6 +40,7 @@ fn settings(config: &Config) -> Result<Settings, DataError> {
         path: super::path(config, &SOURCE_FILE).map(Arc::from),
         topic: config.string(&TOPIC)?,
         batch_size: usize::try_from(config.int(&BATCH_SIZE)?).unwrap_or(1).max(1),
+        is_tolerant: config.0.get("errors.tolerance").is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
     })
 }
 
@@ -61,6 +63,8 @@ pub(super) fn task(config: &Config, offsets: Arc<dyn OffsetReader>) -> Result<Bo
         position: 0,
         lines: Lines::default(),
         schema: Arc::new(Schema::new(Type::String)),
+        health: Health::default(),
+        has_invalid_line: false,
     }))
 }
 
@@ -77,15 +81,33 @@ struct FileSource {
     position: u64,
     lines: Lines,
     schema: Arc<Schema>,
+    health: Health,
+    /// Whether the line at `position` is not valid UTF-8. The next poll fails.
+    has_invalid_line: bool,
 }
 
 impl SourceTask for FileSource {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
+    fn needs_user(&self) -> bool {
+        self.has_invalid_line
+    }
+
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         expand(self.poll_compact())
     }
 
     fn poll_compact(&mut self) -> Work<'_, Result<Vec<CompactRecord>, DataError>> {
         Box::pin(async {
+            if self.has_invalid_line {
+                return Err(DataError::needs_operator(format!(
+                    "the line at byte {} is not valid UTF-8; convert the rest of the file, or skip such lines with \
+                     errors.tolerance=all",
+                    self.position
+                )));
+            }
             loop {
                 let lines = self.lines.take(self.settings.batch_size);
                 if !lines.is_empty() {
@@ -142,14 +164,23 @@ impl FileSource {
             return Ok(Some(Arc::clone(file)));
         }
         let stored = self.offsets.offset(&self.partition()).await?;
+        let opened = Arc::clone(&path);
         let opening = task::blocking("connect-file-open", move || {
-            File::open(&*path).map(|file| (file, fs::file_id(&*path).ok()))
+            File::open(&*opened).map(|file| (file, fs::file_id(&*opened).ok()))
         });
         let (file, id) = match opening.await {
             Ok((file, id)) => (Arc::new(file), id),
-            Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(e) if e.kind() == ErrorKind::NotFound => {
+                let cause = format!("waiting for the file {path}, which does not exist");
+                if self.health.outage().is_none() {
+                    tracing::warn!("{cause}");
+                }
+                self.health.blocked(cause);
+                return Ok(None);
+            }
             Err(e) => return Err(DataError::new(e.to_string())),
         };
+        self.health.working();
         self.position = stored.as_ref().map_or(Ok(0), position)?;
         (self.file, self.file_id) = (Some(Arc::clone(&file)), id);
         Ok(Some(file))
@@ -160,7 +191,7 @@ impl FileSource {
         SourceKey::from([("filename".to_owned(), path)])
     }
 
-    fn records(&mut self, lines: Vec<(String, usize)>) -> Vec<CompactRecord> {
+    fn records(&mut self, lines: Vec<(Option<String>, usize)>) -> Vec<CompactRecord> {
         let series = Arc::new(OffsetSeries {
             partition: self.partition(),
             common: SourceKey::new(),
@@ -168,24 +199,39 @@ impl FileSource {
             reports_each_write: false,
         });
         let now = time::wall_clock_ms();
-        let records = lines.into_iter().map(|(line, len)| {
+        let records = lines.into_iter().map_while(|(line, len)| {
+            self.has_invalid_line = line.is_none() && !self.settings.is_tolerant;
+            if self.has_invalid_line {
+                return None;
+            }
+            // A record without a topic only advances the position.
+            let topic = if line.is_some() {
+                self.settings.topic.clone()
+            } else {
+                warnings::RECORD_SKIPPED.report("");
+                tracing::warn!(byte = self.position, "skipped a line that is not valid UTF-8");
+                String::new()
+            };
             self.position += len as u64;
             let position = if self.file.is_some() {
                 SourcePosition::InSeries(Arc::clone(&series), self.position.into())
             } else {
                 SourcePosition::Keys(series.partition.clone(), SourceKey::from([(POSITION.to_owned(), Json::Null)]))
             };
-            CompactRecord {
+            Some(CompactRecord {
                 position,
                 record: Record {
-                    topic: self.settings.topic.clone(),
+                    topic,
                     partition: None,
                     key: Data::NULL,
-                    value: Data { schema: Some(Arc::clone(&self.schema)), value: Value::String(line) },
+                    value: Data {
+                        schema: Some(Arc::clone(&self.schema)),
+                        value: line.map_or(Value::Null, Value::String),
+                    },
                     timestamp_ms: Some(now),
                     headers: Vec::new(),
                 },
-            }
+            })
         });
         records.collect()
     }

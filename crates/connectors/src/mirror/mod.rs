@@ -73,6 +73,10 @@ impl Plugin for Mirror {
         &["source.", "target.", "consumer.", "producer.", "admin."]
     }
 
+    fn default_converter(&self) -> Option<&'static str> {
+        Some("org.apache.kafka.connect.converters.ByteArrayConverter")
+    }
+
     fn check(&self, config: &Config) -> Vec<InvalidConfig> {
         let needed = [&properties::EMIT_CHECKPOINTS, &properties::EMIT_SYNCS];
         let needed = needed.into_iter().filter(|_| *self == Self::Checkpoint);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::SinkRecord;
+use ottla_connect_api::connector::{Plugin, SinkRecord};
 use ottla_connect_api::converters::Role;
 use ottla_connect_api::data::{Data, Header, Record, Value};
 use ottla_connect_api::framing::{Headers, Side, schema_in};
@@ -127,7 +127,8 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    pub(super) fn new(context: &Context, connector: &Config) -> Result<Self, DataError> {
+    pub(super) fn new(context: &Context, plugin: &dyn Plugin, connector: &Config) -> Result<Self, DataError> {
+        let connector = &converters::with_default_of(plugin, connector);
         Ok(Self {
             key: Named::new(context, connector, Role::Key)?,
             value: Named::new(context, connector, Role::Value)?,
@@ -138,10 +139,6 @@ impl Pipeline {
                 DataError::new(errors.join("; "))
             })?,
         })
-    }
-
-    pub(super) fn header_class(&self) -> &'static str {
-        self.header.made.class.name
     }
 
     /// `None` if a transformation drops the record.

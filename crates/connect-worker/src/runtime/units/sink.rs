@@ -2,6 +2,7 @@
 //! written.
 
 mod batches;
+mod commits;
 mod grace;
 mod recovery;
 mod topic_ids;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::consumer::Rebalance;
-use ottla_client::{Cluster, Consumer, ConsumerRecord, ErrorCode, OffsetAndMetadata, TopicPartition};
+use ottla_client::{Cluster, Consumer, ConsumerRecord, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Guard, Offsets as TaskOffsets, Plugin};
@@ -73,6 +74,9 @@ struct Sink<'c> {
     /// What the group has of the task's own offsets.
     committed: Offsets,
     gone: Arc<Mutex<Gone>>,
+    /// The error of the first record that could not be skipped. It fails the task after the next commit, which ends
+    /// before this record.
+    failure: Option<TaskError>,
 }
 
 /// Partitions that the task must close.
@@ -144,7 +148,7 @@ pub(super) async fn run(
         writes: Writes { stalls, expiry: Box::new(consumer.lease_expiry()), has_records: false },
         batches: Batches::new(max_poll_interval, context.failures.is_write_canceled(unit)),
         recovery: Recovery::new(context, unit, stalls),
-        pipeline: Pipeline::new(context, connector).map_err(TaskError::needs_operator)?,
+        pipeline: Pipeline::new(context, plugin, connector).map_err(TaskError::needs_operator)?,
         errors,
         consumer,
         metadata,
@@ -157,6 +161,7 @@ pub(super) async fn run(
         unjudged: VecDeque::new(),
         committed: Offsets::new(),
         gone,
+        failure: None,
     };
     let mut task_context = SinkContext::default();
     (task_context.guard, task_context.max_poll_interval) = (Some(guard), max_poll_interval);
@@ -170,6 +175,7 @@ pub(super) async fn run(
         never = probe => match never {},
     };
     let outcome = if outcome.is_ok() { catch_panic(sink.commit()).await } else { outcome };
+    let outcome = outcome.and(sink.failure.take().map_or(Ok(()), Err));
     if outcome.as_ref().is_err_and(TaskError::is_lease_expiry) {
         if sink.keeps_offsets {
             sink.recovery.expired(configured_interval);
@@ -237,6 +243,9 @@ impl Sink<'_> {
             }
             self.pause(is_paused);
             loop {
+                if self.failure.is_some() {
+                    return Ok(());
+                }
                 if grace.has_ended(self.context.lease.is_valid(), (self.writes.expiry)()) {
                     self.commit().await?;
                     return Err(Expired.into());
@@ -310,37 +319,6 @@ impl Sink<'_> {
         Ok(())
     }
 
-    /// Finishes the deleted topics of these partitions, and returns them. Their offsets must not be committed, because
-    /// a commit would apply to a new topic of the same name.
-    async fn finish_deleted(
-        &mut self,
-        partitions: impl Iterator<Item = &TopicPartition>,
-    ) -> Result<BTreeSet<Arc<str>>, TaskError> {
-        let topics = partitions.map(|partition| Arc::clone(&partition.topic)).collect();
-        let deleted = self.topic_ids.deleted(&self.metadata, topics).await;
-        for topic in &deleted {
-            self.writes.run(self.task.finish_topic(topic)).await??;
-        }
-        Ok(deleted)
-    }
-
-    /// Commits the consumer's positions.
-    async fn commit_positions(&mut self) -> Result<(), TaskError> {
-        let mut assigned = self.consumer.assignment();
-        let deleted = self.finish_deleted(assigned.iter()).await?;
-        let outcome = if deleted.is_empty() {
-            self.consumer.commit().await
-        } else {
-            // A broker with old metadata may only have seemed to lack the topic.
-            self.is_dirty = true;
-            assigned.retain(|partition| !deleted.contains(&partition.topic));
-            let position = |tp: TopicPartition| self.consumer.position(&tp).map(|at| (tp, OffsetAndMetadata::new(at)));
-            let positions = assigned.into_iter().filter_map(position).collect();
-            self.consumer.commit_offsets(positions).await
-        };
-        self.judge_commit(outcome).map(drop)
-    }
-
     /// Discards the positions in recreated topics, which would skip their first records. Returns these topics.
     async fn rewind_recreated(&mut self) -> Result<Vec<Arc<str>>, TaskError> {
         let recreated = self.topic_ids.update(self.consumer.cluster().view(), |topic| self.topics.contains(topic));
@@ -379,6 +357,10 @@ impl Sink<'_> {
         let awaits_commit = keeps_offsets && self.context.failures.is_write_canceled(self.unit);
         let mut converted = Vec::with_capacity(records.len());
         for record in records {
+            if self.failure.is_some() {
+                self.rewind(record.topic_partition(), record.offset)?;
+                continue;
+            }
             self.topic_ids.unread.remove(&record.topic);
             if !self.topics.contains(&record.topic) {
                 self.topics.insert(Arc::clone(&record.topic));
@@ -397,7 +379,7 @@ impl Sink<'_> {
                     converted.push(found);
                     self.unjudged.push_back(record);
                 }
-                Err(failure) => self.errors.divert(&failure, &record).await?,
+                Err(failure) => self.skip_or_stop(&failure, &record).await?,
             }
         }
         if converted.is_empty() && self.task.idle_timeout().is_none() {
@@ -446,22 +428,39 @@ impl Sink<'_> {
                 );
                 return Err(TaskError::needs_operator(why));
             };
-            self.errors.divert(&failure, record).await?;
+            if self.keeps_offsets {
+                // The task's own offsets are already past this record, so they must not be committed.
+                self.errors.divert(&failure, record).await?;
+            } else {
+                self.skip_or_stop(&failure, &record.clone()).await?;
+            }
         }
         let judged = self.unjudged.len().saturating_sub(progress.pending);
         self.unjudged.drain(..judged);
-        let assigned = self.consumer.assignment();
         for ((topic, partition), offset) in progress.rewind {
-            let partition = TopicPartition::new(topic.as_str(), partition);
-            if assigned.contains(&partition) {
-                self.consumer.seek(&partition, offset).map_err(failed)?;
-                continue;
-            }
-            let mut gone = self.gone.lock();
-            if gone.revoked.contains(&partition) {
-                let earliest = gone.rewound.get(&partition).map_or(offset, |earlier| earlier.offset.min(offset));
-                gone.rewound.insert(partition, OffsetAndMetadata::new(earliest));
-            }
+            self.rewind(TopicPartition::new(topic.as_str(), partition), offset)?;
+        }
+        Ok(())
+    }
+
+    /// Skips a record if the connector tolerates its failure. Otherwise, the task commits what precedes it, and fails.
+    async fn skip_or_stop(&mut self, failure: &Failure, record: &ConsumerRecord) -> Result<(), TaskError> {
+        if self.failure.is_none() {
+            self.failure = self.errors.divert(failure, record).await.err();
+        }
+        if self.failure.is_some() { self.rewind(record.topic_partition(), record.offset) } else { Ok(()) }
+    }
+
+    /// Reads a partition again from an offset. A task that is about to fail keeps the earliest offset, to commit it.
+    fn rewind(&mut self, partition: TopicPartition, offset: i64) -> Result<(), TaskError> {
+        if self.consumer.assignment().contains(&partition) {
+            let earlier = self.consumer.position(&partition).filter(|at| self.failure.is_some() && *at < offset);
+            return Ok(self.consumer.seek(&partition, earlier.unwrap_or(offset)).map_err(failed)?);
+        }
+        let mut gone = self.gone.lock();
+        if gone.revoked.contains(&partition) {
+            let earliest = gone.rewound.get(&partition).map_or(offset, |earlier| earlier.offset.min(offset));
+            gone.rewound.insert(partition, OffsetAndMetadata::new(earliest));
         }
         Ok(())
     }
@@ -512,88 +511,6 @@ impl Sink<'_> {
         self.close(lost).await;
         Ok(())
     }
-
-    /// The offsets that the task itself wants to commit.
-    fn offsets(&self) -> Option<Offsets> {
-        let own = self.task.offsets()?.into_iter();
-        let offset = |((topic, partition), offset): ((String, i32), i64)| {
-            (TopicPartition::new(topic.as_str(), partition), OffsetAndMetadata::new(offset))
-        };
-        Some(own.map(offset).collect())
-    }
-
-    /// Writes what the task has kept, and commits the offsets after it.
-    async fn commit(&mut self) -> Result<(), TaskError> {
-        self.flush().await?;
-        let is_dirty = std::mem::take(&mut self.is_dirty);
-        match self.offsets() {
-            None if !is_dirty => Ok(()),
-            None => self.commit_positions().await,
-            Some(mut offsets) => {
-                offsets.retain(|partition, offset| self.committed.get(partition) != Some(offset));
-                self.commit_own(offsets).await.map(drop)
-            }
-        }
-    }
-
-    /// Commits the offsets of a task that wants to know whether its partitions still belong to it.
-    async fn commit_if_wanted(&mut self) -> Result<(), TaskError> {
-        if !self.task.wants_commit() {
-            return Ok(());
-        }
-        self.close_lost().await?;
-        let offsets = self.offsets().unwrap_or_default();
-        if self.commit_own(offsets).await? {
-            let progress = self.writes.run(self.task.finish_commit()).await??;
-            self.apply(progress).await?;
-        }
-        Ok(())
-    }
-
-    /// Commits offsets of the task's own. Returns whether the group has them now.
-    async fn commit_own(&mut self, mut offsets: Offsets) -> Result<bool, TaskError> {
-        let assigned = self.consumer.assignment();
-        let deleted = self.finish_deleted(offsets.keys()).await?;
-        offsets.retain(|partition, _| assigned.contains(partition) && !deleted.contains(&partition.topic));
-        if offsets.is_empty() {
-            return Ok(false);
-        }
-        let outcome = self.consumer.commit_offsets(offsets.clone()).await;
-        let is_committed = self.judge_commit(outcome)?;
-        if is_committed {
-            self.writes.run(self.task.committed(task_offsets(&offsets))).await??;
-            self.recovery.committed(&offsets);
-            self.committed.extend(offsets);
-        }
-        Ok(is_committed)
-    }
-
-    /// Returns whether a commit has succeeded. One that failed for now is repeated later.
-    fn judge_commit(&mut self, outcome: Result<(), ottla_client::Error>) -> Result<bool, TaskError> {
-        match outcome {
-            Ok(()) => Ok(true),
-            Err(error) if can_retry_commit(&error) => {
-                tracing::debug!(unit = %self.unit, %error, "failed to commit offsets; will retry");
-                self.is_dirty = true;
-                Ok(false)
-            }
-            Err(error) => Err(failed(error).into()),
-        }
-    }
-}
-
-/// Whether the next poll or commit may succeed. If the group has removed the task, other tasks read the records again.
-fn can_retry_commit(error: &ottla_client::Error) -> bool {
-    error.is_retriable()
-        || matches!(
-            error.code(),
-            Some(
-                ErrorCode::RebalanceInProgress
-                    | ErrorCode::UnknownMemberId
-                    | ErrorCode::IllegalGeneration
-                    | ErrorCode::StaleMemberEpoch
-            )
-        )
 }
 
 #[cfg(test)]

@@ -9,12 +9,11 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
-use ottla_client::{Cluster, Delivery, Producer, ProducerRecord};
+use ottla_client::{Cluster, Delivery, ErrorCode, Producer, ProducerRecord};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Guard, Plugin, SourceKey, SourceTask, offset_tombstone};
 use ottla_connect_api::data::Record;
 use ottla_connect_api::position::{CompactRecord, SourcePosition};
-use ottla_connect_api::warnings::Warning;
 use ottla_connect_api::{DataError, ErrorClass};
 use ottla_env::time::{self, Instant};
 use ottla_env::watch;
@@ -40,11 +39,8 @@ const MAX_UNACKNOWLEDGED: usize = 64;
 /// acknowledgments, and stores positions in the last.
 const PARTS: u32 = 3;
 const UNACKNOWLEDGED: &str = "the brokers are not acknowledging its records";
-const HEADERS_ENCODED: Warning = Warning {
-    code: "header_encoded",
-    message: "replicated header values as Base64 text",
-    remedy: "set header.converter=org.apache.kafka.connect.converters.ByteArrayConverter",
-};
+const KEY_REMEDY: &str = "The record has no key, which a compacted topic requires: set cleanup.policy=delete on the \
+                          topic, or give the table a key with message.key.columns";
 
 /// A record that was polled, with those before it that share its delivery.
 struct Sent {
@@ -52,6 +48,8 @@ struct Sent {
     /// Its way into a topic, unless it was skipped.
     delivery: Option<Delivery>,
     records: u64,
+    /// Whether it is a record without a key from a connector whose topics the worker compacts.
+    lacks_key: bool,
 }
 
 /// A poll whose records are being sent.
@@ -59,6 +57,10 @@ struct Poll {
     in_flight: Arc<InFlight>,
     /// The topic of the previous record, which needs no further checks.
     prepared: Option<String>,
+    /// The topic of the current record before the transformations.
+    topic: String,
+    /// Whether the current record is the change of a table's row.
+    is_row_change: bool,
 }
 
 /// The records of a poll that the brokers have, with their offsets in their topics.
@@ -73,8 +75,8 @@ struct Source<'c> {
     producer: Producer,
     topics: &'c Topics,
     class: &'static str,
-    /// See [`alters_headers`].
-    alters_headers: bool,
+    /// See [`Plugin::row_changes`].
+    row_changes: Option<fn(&Record) -> bool>,
     /// Polls in order, until the brokers have their records.
     sent: FuturesOrdered<BoxFuture<'static, Acknowledged>>,
     /// Positions to store.
@@ -112,13 +114,15 @@ pub(super) async fn run(
     let stored = offsets.all().await.map_err(|fault| DataError::new(fault.message))?;
     plugin.check_offsets(config, &stored).map_err(TaskError::needs_operator)?;
     drop(stored);
-    let topics = Topics::new(context, connector, producer.cluster().clone()).map_err(TaskError::needs_operator)?;
-    let pipeline = Pipeline::new(context, connector).map_err(TaskError::needs_operator)?;
+    let row_changes = plugin.row_changes(config);
+    let topics = Topics::new(context, connector, row_changes.is_some(), producer.cluster().clone());
+    let topics = topics.map_err(TaskError::needs_operator)?;
+    let pipeline = Pipeline::new(context, plugin, connector).map_err(TaskError::needs_operator)?;
     let mut source = Source {
         context,
         unit,
         stalls,
-        alters_headers: alters_headers(plugin.class(), pipeline.header_class()),
+        row_changes,
         pipeline,
         errors: Errors::new(unit, connector)?.with_counters(context.counters.of(unit, true)),
         topics: &topics,
@@ -257,25 +261,31 @@ impl Source<'_> {
     async fn send(&mut self, records: Vec<CompactRecord>) -> Result<(), TaskError> {
         let with_topic = records.iter().filter(|record| !record.record.topic.is_empty());
         self.errors.counters.read.add(with_topic.count() as u64);
-        let (mut sent, mut outcome, mut topic) = (Vec::new(), Ok(()), String::new());
-        let mut poll = Poll { in_flight: Arc::new(InFlight), prepared: None };
+        let (mut sent, mut outcome) = (Vec::new(), Ok(()));
+        let mut poll =
+            Poll { in_flight: Arc::new(InFlight), prepared: None, topic: String::new(), is_row_change: false };
         for CompactRecord { position, record } in records {
+            let mut lacks_key = false;
             let delivery = if record.topic.is_empty() {
                 Ok(None)
             } else {
-                topic.clone_from(&record.topic);
+                poll.topic.clone_from(&record.topic);
+                poll.is_row_change = self.row_changes.is_some_and(|is_row_change| is_row_change(&record));
                 match &mut self.pipeline.transform(record, None) {
                     Ok(None) => Ok(None),
                     Ok(Some(record)) => match &self.pipeline.encode(record).await {
-                        Ok(encoded) => self.produce(record, encoded, &mut poll).await,
-                        Err(failure) => self.errors.skip(failure, &topic).map(|()| None),
+                        Ok(encoded) => {
+                            lacks_key = self.row_changes.is_some() && encoded.key.is_none();
+                            self.produce(record, encoded, &mut poll).await
+                        }
+                        Err(failure) => self.errors.skip(failure, &poll.topic).map(|()| None),
                     },
-                    Err(failure) => self.errors.skip(failure, &topic).map(|()| None),
+                    Err(failure) => self.errors.skip(failure, &poll.topic).map(|()| None),
                 }
             };
             match delivery {
                 Ok(delivery) => {
-                    let next = Sent { position, delivery, records: 1 };
+                    let next = Sent { position, delivery, records: 1, lacks_key };
                     // Each refused record is skipped and counted by itself.
                     if self.errors.is_tolerant() { sent.push(next) } else { add(&mut sent, next) }
                 }
@@ -310,15 +320,13 @@ impl Source<'_> {
         let topic = &record.topic;
         if poll.prepared.as_ref() != Some(topic) {
             self.begin_transaction(topic)?;
-            if self.topics.prepare(topic, &poll.in_flight).await? {
+            let is_compacted = poll.is_row_change && encoded.key.is_some();
+            if self.topics.prepare(topic, is_compacted, &poll.in_flight).await? {
                 self.context.uses(self.unit, topic).await;
             }
             poll.prepared.get_or_insert_default().clone_from(topic);
         }
         let headers = encoded.headers.as_deref().unwrap_or_default();
-        if self.alters_headers && headers.iter().any(|(_, value)| value.is_some()) {
-            HEADERS_ENCODED.report(topic);
-        }
         let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         let record = ProducerRecord {
             topic,
@@ -330,7 +338,14 @@ impl Source<'_> {
         };
         match self.producer.send(record).await {
             Ok(delivery) => Ok(Some(delivery)),
-            Err(error) => self.errors.skip(&failure(self.class, &error), topic).map(|()| None),
+            Err(error) => {
+                let mut failure = failure(self.class, &error);
+                // A transformation can take the topic from a field of the record.
+                if error.code() == Some(ErrorCode::InvalidTopicException) && *topic != poll.topic {
+                    failure.error.class = ErrorClass::InvalidRecord;
+                }
+                self.errors.skip(&failure, topic).map(|()| None)
+            }
         }
     }
 
@@ -395,11 +410,6 @@ impl Source<'_> {
     }
 }
 
-/// Whether copies of records get other headers than their originals. The default converter writes bytes as Base64.
-fn alters_headers(connector: &str, converter: &str) -> bool {
-    connector.ends_with(".MirrorSourceConnector") && converter.ends_with(".SimpleHeaderConverter")
-}
-
 /// Ends a while after the task shall end.
 async fn late(mut wishes: watch::Receiver<Wish>, patience: Duration) {
     let _ = wishes.wait_for(|wish| matches!(wish, Wish::End | Wish::Be(Target::Stopped))).await;
@@ -426,6 +436,7 @@ fn add(sent: &mut Vec<Sent>, mut next: Sent) {
             Ok(()) => {
                 last.position = next.position;
                 last.records += next.records;
+                last.lacks_key |= next.lacks_key;
                 return;
             }
             Err(later) => next.delivery = Some(later),
@@ -459,10 +470,15 @@ async fn acknowledged(
     _poll: Arc<InFlight>,
 ) -> Acknowledged {
     let mut acknowledged = Vec::with_capacity(sent.len());
-    for Sent { position, delivery, records } in sent {
+    for Sent { position, delivery, records, lacks_key } in sent {
         let offset = match delivery {
             None => None,
             Some(delivery) => match delivery.wait().await {
+                // The row is valid, and every other row of its table would be skipped too.
+                Err(error) if lacks_key && error.code() == Some(ErrorCode::InvalidRecord) => {
+                    let error = DataError::needs_operator(format!("{error}. {KEY_REMEDY}"));
+                    return Err(Failure { stage: Stage::KafkaProduce, class: class.to_owned(), error });
+                }
                 Err(error) if is_tolerant && class_of(&error) == ErrorClass::InvalidRecord => {
                     tracing::warn!(%error, class, "skipped a record that the brokers rejected");
                     counters.errors.add(1);
@@ -489,23 +505,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_mirrored_headers_with_the_default_converter_count_as_altered() {
-        let converter = |name| ottla_connect_api::converters::find(name).unwrap().name;
-        let (simple, bytes) = (converter("SimpleHeaderConverter"), converter("ByteArrayConverter"));
-        let mirror = "org.apache.kafka.connect.mirror.MirrorSourceConnector";
-        assert!(alters_headers(mirror, simple));
-        assert!(!alters_headers(mirror, bytes));
-        assert!(!alters_headers("org.apache.kafka.connect.file.FileStreamSourceConnector", simple));
-    }
-
-    #[test]
     fn only_a_record_that_can_never_be_sent_is_skipped() {
         let tolerant = Config([("errors.tolerance".to_owned(), "all".to_owned())].into());
         let errors = Errors::new(&Unit::task("a", 0), &tolerant).unwrap();
         let late = Error::Timeout { what: "finding topic t".to_owned(), after: Duration::from_secs(1), last: None };
         let large = Error::RecordTooLarge { bytes: 2, limit: 1, property: "max.request.size" };
-        let denied = Error::broker("topic t", ottla_client::ErrorCode::TopicAuthorizationFailed.code(), None);
-        for error in [late, denied] {
+        let denied = Error::broker("topic t", ErrorCode::TopicAuthorizationFailed.code(), None);
+        let misnamed = Error::broker("topic t?", ErrorCode::InvalidTopicException.code(), None);
+        for error in [late, denied, misnamed] {
             assert!(errors.skip(&failure("Source", &error), "t").is_err());
         }
         let task = ottla_env::diagnostic::Diagnostics::default();

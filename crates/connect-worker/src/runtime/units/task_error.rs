@@ -77,10 +77,10 @@ pub(super) fn class_of(error: &Error) -> ErrorClass {
     use ErrorCode::{InvalidRecord, InvalidTimestamp, InvalidTopicException, MessageTooLarge, RecordListTooLarge};
     match (error, error.code()) {
         (Error::RecordTooLarge { .. }, _)
-        | (_, Some(MessageTooLarge | RecordListTooLarge | InvalidRecord | InvalidTimestamp | InvalidTopicException)) => {
+        | (_, Some(MessageTooLarge | RecordListTooLarge | InvalidRecord | InvalidTimestamp)) => {
             ErrorClass::InvalidRecord
         }
-        (Error::Config(_), _) => ErrorClass::NeedsOperator,
+        (Error::Config(_), _) | (_, Some(InvalidTopicException)) => ErrorClass::NeedsOperator,
         _ => ErrorClass::Retriable,
     }
 }

@@ -1,5 +1,7 @@
 //! [`Topics`]: creates the topics of source connectors (`topic.creation.*`).
 
+mod compaction;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Weak};
@@ -35,6 +37,8 @@ struct Known {
     id: Option<Uuid>,
     /// The last poll with a record for the topic.
     poll: Weak<InFlight>,
+    /// Whether it has the changes of a table with a key.
+    is_compacted: bool,
 }
 
 /// Topics whose names match, and the properties with which they are created.
@@ -47,14 +51,16 @@ struct Group {
     configs: BTreeMap<String, String>,
 }
 
-/// Creates the topics of source connectors (`topic.creation.*`). Without `topic.creation.default.*` the brokers
-/// create missing topics, if they do.
+/// Creates the topics of source connectors (`topic.creation.*`). Without `topic.creation.default.*`, it creates
+/// only the topics of captured tables, and the brokers create the others, if they do.
 #[derive(Debug)]
 pub(super) struct Topics {
     known: Mutex<BTreeMap<String, Known>>,
     /// The metadata of the task's producer.
     cluster: Cluster,
     groups: Vec<Group>,
+    /// Whether the worker creates the topics of captured tables.
+    compacts: bool,
     client: ClientConfig,
 }
 
@@ -88,7 +94,12 @@ impl Group {
 }
 
 impl Topics {
-    pub(super) fn new(context: &Context, connector: &Config, cluster: Cluster) -> Result<Self, DataError> {
+    pub(super) fn new(
+        context: &Context,
+        connector: &Config,
+        captures_tables: bool,
+        cluster: Cluster,
+    ) -> Result<Self, DataError> {
         let is_on = context.config.creates_topics && !connector.below(&format!("{PREFIX}{DEFAULT}.")).0.is_empty();
         let mut groups = Vec::new();
         if is_on {
@@ -100,16 +111,29 @@ impl Topics {
             groups.push(Group { include: everything, ..Group::new(connector, DEFAULT, &mut budget)? });
         }
         let client = context.config.admin(connector).map_err(|error| DataError::new(error.to_string()))?;
-        Ok(Self { known: Mutex::default(), cluster, groups, client })
+        Ok(Self {
+            known: Mutex::default(),
+            cluster,
+            groups,
+            compacts: captures_tables && context.config.creates_topics,
+            client,
+        })
     }
 
     /// Creates the topic of a record if it is new or was deleted, before the producer has the brokers create it with
     /// their defaults. Returns whether the task writes to it for the first time.
-    pub(super) async fn prepare(&self, topic: &str, poll: &Arc<InFlight>) -> Result<bool, DataError> {
-        let view = (!self.groups.is_empty()).then(|| self.cluster.view());
+    pub(super) async fn prepare(
+        &self,
+        topic: &str,
+        is_compacted: bool,
+        poll: &Arc<InFlight>,
+    ) -> Result<bool, DataError> {
+        let is_compacted = is_compacted && self.compacts;
+        let view = (is_compacted || !self.groups.is_empty()).then(|| self.cluster.view());
         let current = view.as_ref().and_then(|view| view.topic(topic));
         let update = |known: &mut Known| {
             known.id = known.id.or(current.map(|current| current.id).filter(|id| !id.is_zero()));
+            known.is_compacted = is_compacted;
             if known.poll.as_ptr() != Arc::as_ptr(poll) {
                 known.poll = Arc::downgrade(poll);
             }
@@ -128,7 +152,7 @@ impl Topics {
 
     /// Creates deleted topics for which the producer holds records, and checks the properties of recreated topics.
     pub(super) async fn watch(&self) -> Infallible {
-        while !self.groups.is_empty() {
+        while self.compacts || !self.groups.is_empty() {
             time::sleep(WATCH_INTERVAL).await;
             let view = self.cluster.view();
             for topic in view.topics.values() {
@@ -171,15 +195,24 @@ impl Topics {
 
     /// Creates a topic if it is missing. Waits for brokers that cannot be reached.
     async fn create(&self, topic: &str) -> Result<(), DataError> {
-        let Some(group) = self.group(topic)? else { return Ok(()) };
+        let group = self.group(topic)?;
+        let is_compacted = self.known.lock().get(topic).is_some_and(|known| known.is_compacted);
+        if group.is_none() && !is_compacted {
+            return Ok(());
+        }
         let new = NewTopic {
             name: topic.to_owned(),
-            partitions: group.partitions,
-            replication_factor: group.replication_factor,
-            configs: group.configs.clone(),
+            partitions: group.and_then(|group| group.partitions),
+            replication_factor: group.and_then(|group| group.replication_factor),
+            configs: group.map(|group| group.configs.clone()).unwrap_or_default(),
             ..NewTopic::default()
         };
-        while let Err(error) = create(&self.client, new.clone()).await {
+        while let Err(error) = create(&self.client, new.clone(), is_compacted).await {
+            // The producer may have other credentials, and reports whether the topic is usable.
+            if group.is_none() && !error.is_retriable() {
+                tracing::warn!(topic, %error, "cannot create the topic of a captured table with compaction");
+                break;
+            }
             if !error.is_retriable() {
                 return Err(DataError::new(format!("cannot create topic {topic}: {error}")));
             }
@@ -190,8 +223,16 @@ impl Topics {
     }
 }
 
-async fn create(client: &ClientConfig, new: NewTopic) -> Result<(), ottla_client::Error> {
-    Admin::connect(client).await?.create_topic_if_missing(new, true).await
+async fn create(client: &ClientConfig, mut new: NewTopic, is_compacted: bool) -> Result<(), ottla_client::Error> {
+    let admin = Admin::connect(client).await?;
+    if is_compacted {
+        let small = NewTopic { partitions: Some(1), replication_factor: Some(1), ..new.clone() };
+        let validated = admin.create_topics(&[small], true).await?.into_values().flatten().next();
+        let defaults = validated.map(|valid| valid.configs).unwrap_or_default();
+        let added = compaction::properties(&new.configs, &defaults);
+        new.configs.extend(added);
+    }
+    admin.create_topic_if_missing(new, true).await
 }
 
 /// The properties of a group that a topic does not have, as `name=value`.

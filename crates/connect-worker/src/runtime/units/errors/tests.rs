@@ -12,7 +12,7 @@ fn a_record_is_skipped_only_if_the_connector_tolerates_errors() {
     let expected = DataError::invalid_record("VALUE_CONVERTER failed for a record for topic t: no JSON (Json)");
     assert_eq!(errors(&[]).skip(&failure, "t"), Err(expected.into()));
     assert!(errors(&[("errors.tolerance", "all")]).skip(&failure, "t").is_ok());
-    for error in [DataError::retriable("down"), DataError::new("unclassified").into()] {
+    for error in [DataError::retriable("down"), DataError::new("unclassified")] {
         assert!(errors(&[("errors.tolerance", "all")]).skip(&Failure { error, ..failure.clone() }, "t").is_err());
     }
 }

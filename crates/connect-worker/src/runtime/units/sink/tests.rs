@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use ottla_client::{ClientConfig, ConsumerConfig, TimestampType};
 use ottla_config::secrets::Secrets;
 use ottla_connect_api::Work;
-use ottla_connect_api::sink::{SinkError, SinkResult};
+use ottla_connect_api::sink::{SinkError, SinkPlugin, SinkResult};
 use ottla_env::polling::eventually;
 use ottla_env::task::Runtime;
 
@@ -89,7 +89,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             batches: Batches::new(POLL, false),
             recovery: Recovery::new(&context, &unit, &stalls),
             topic_ids: TopicIds::default(),
-            pipeline: Pipeline::new(&context, &connector).unwrap(),
+            pipeline: Pipeline::new(&context, &SinkPlugin::new("Down", &[], |_| unreachable!()), &connector).unwrap(),
             errors: Errors::new(&unit, &connector).unwrap(),
             consumer: Consumer::with_cluster(
                 ConsumerConfig::default(),
@@ -98,6 +98,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             metadata: Cluster::lazy(&ClientConfig::default()).unwrap(),
             task: Box::new(Down { closed: Arc::clone(&closed) }),
             class: "Down",
+            failure: None,
             is_dirty: false,
             keeps_offsets: false,
             topics: BTreeSet::new(),
@@ -106,7 +107,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             gone: Arc::default(),
         };
         assert!(sink.put(vec![record("no JSON")]).await.is_ok(), "the converter's errors are tolerated");
-        assert_eq!(sink.put(vec![record("1")]).await, Err(DataError::new("down").into()));
+        assert_eq!(sink.put(vec![record("1")]).await, Err(DataError::retriable("down").into()));
         sink.writes.expiry = Box::new(|| None);
         assert_eq!(sink.put(vec![record("1")]).await, Err(Expired.into()), "a removed member does not write");
         sink.gone.lock().lost.insert(TopicPartition::new("t", 0));
