@@ -136,16 +136,6 @@ pub(crate) const OVERWRITES_UNCHECKED: Warning = Warning {
 };
 
 // Sources.
-pub(crate) const QUERY_MICROSECONDS: Warning = Warning {
-    code: "digits_dropped",
-    message: "truncated a time to milliseconds",
-    remedy: "cast the column to text with the query property",
-};
-pub(crate) const PARTIAL_WINDOW: Warning = Warning {
-    code: "window_incomplete",
-    message: "the query cannot run as a subquery, so its window functions may see only the new rows",
-    remedy: "define a view with the query and read that, or remove table names from query.suffix",
-};
 pub(crate) const CAPTURE_MICROSECONDS: Warning = Warning {
     code: "digits_dropped",
     message: "microseconds are dropped",
@@ -343,8 +333,6 @@ pub(crate) const CAPTURE_DOUBLE: Warning = Warning {
     message: "rounded a decimal to a double",
     remedy: "set decimal.handling.mode to precise or string",
 };
-pub(crate) const QUERY_DOUBLE: Warning =
-    Warning { code: "value_rounded", message: "rounded a decimal to a double", remedy: "set numeric.mapping=none" };
 pub(crate) const MONGODB_FLOAT: Warning = Warning {
     code: "value_rounded",
     message: "rounded a number to the floating-point type of its field",

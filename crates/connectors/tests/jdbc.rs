@@ -1,6 +1,7 @@
 //! Records into a table, and its rows into another topic.
 
 mod keys;
+mod late_commits;
 mod multi_row;
 mod queries;
 mod rejections;

@@ -191,7 +191,25 @@ pub(super) const TIMESTAMP_DELAY: ConfigKey = key(
     Some("0"),
     AtLeast(0),
     High,
-    "How old a change must be before it is read, so that earlier transactions can complete.",
+    "How old a change must be before it is read. This allows for earlier transactions that the database does not show.",
+);
+pub(super) const TIMESTAMP_GRANULARITY: ConfigKey = key(
+    "timestamp.granularity",
+    Text,
+    Some(""),
+    OneOf(&[
+        "",
+        "connect_logical",
+        "micros_long",
+        "micros_string",
+        "micros_iso_datetime_string",
+        "nanos_long",
+        "nanos_string",
+        "nanos_iso_datetime_string",
+    ]),
+    Medium,
+    "The format of timestamps and times of day. If empty, they have millisecond precision, and finer digits stop the \
+     task; connect_logical drops those digits.",
 );
 pub(super) const VALIDATE_NON_NULL: ConfigKey = key(
     "validate.non.null",
@@ -293,7 +311,8 @@ pub(super) const NUMERIC_MAPPING: ConfigKey = key(
     Some("none"),
     OneOf(&["none", "precision_only", "best_fit", "best_fit_eager_double"]),
     Low,
-    "Whether decimals are mapped to integer or floating-point types if the column's precision allows it.",
+    "Whether decimals are mapped to integer or floating-point types if the column's precision allows it. Only \
+     best_fit_eager_double rounds values.",
 );
 pub(super) const NUMERIC_PRECISION_MAPPING: ConfigKey = key(
     "numeric.precision.mapping",
@@ -320,6 +339,7 @@ pub(super) const SOURCE: &[ConfigKey] = &[
     TIMESTAMP_MAPPING,
     TIMESTAMP_INITIAL,
     TIMESTAMP_DELAY,
+    TIMESTAMP_GRANULARITY,
     VALIDATE_NON_NULL,
     TABLE_INCLUDE,
     TABLE_EXCLUDE,

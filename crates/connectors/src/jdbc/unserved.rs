@@ -39,7 +39,6 @@ pub(super) const UTC_NAMES: &[&str] = &[
 /// Those of `JdbcSourceConnector`.
 pub(super) const SOURCE: &[Unserved] = &[
     refused("jdbc.credentials.provider.class", &[], CREDENTIALS),
-    refused("timestamp.granularity", &["connect_logical"], "remove it: times use Connect logical types"),
     no_effect("date.calendar.system", CALENDAR),
     no_effect("dialect.name", DIALECT),
     no_effect("max.buffer.size", "batch.max.rows limits the number of rows in memory"),

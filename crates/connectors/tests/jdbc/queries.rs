@@ -4,7 +4,6 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin as _, SourceKey, SourceRecord};
 use ottla_connect_api::data::Value;
 use ottla_connectors::jdbc::JdbcSource;
-use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 
 use super::sink::Target;
@@ -68,18 +67,15 @@ async fn keeps_the_values_of_window_functions(target: &Target<'_>) {
     let query = "SELECT nr, coalesce(lag(nr) OVER (ORDER BY nr), 0) AS a, \
                  coalesce(lead(nr) OVER (ORDER BY nr), 0) AS b \
                  FROM events";
-    let (properties, diagnostics) = (limited(target, query), Diagnostics::default());
-    let records = diagnostics.scope(read(&properties, None)).await;
+    let properties = limited(target, query);
+    let records = read(&properties, None).await;
     let expected = (1..=ROWS).map(|nr| Value::Struct([nr, nr - 1, (nr + 1) % (ROWS + 1)].map(Value::Int64).into()));
     assert_eq!(Vec::from_iter(records.into_iter().map(|row| row.record.value.value)), Vec::from_iter(expected));
-    assert!(diagnostics.list().iter().all(|entry| entry.code != "column_omitted"));
     assert_eq!(poll(&mut *source(&JdbcSource, &properties, None)).await.unwrap().len(), 5);
-    // The suffix is invalid for a subquery, so the condition is in the query's WHERE clause, without an upper bound.
+    // The suffix is invalid for a subquery.
     let extended = [&properties[..], &[("query.suffix", ", events.id LIMIT 5")]].concat();
-    let warns = || diagnostics.list().iter().any(|entry| entry.code == "window_incomplete");
-    assert!(!warns());
-    assert_eq!(diagnostics.scope(poll(&mut *source(&JdbcSource, &extended, None))).await.unwrap().len(), ROWS as usize);
-    assert!(warns());
+    let error = poll(&mut *source(&JdbcSource, &extended, None)).await.unwrap_err();
+    assert!(!error.allows_restart() && error.message.contains("window functions must run as a subquery"), "{error}");
 }
 
 async fn reads_rows_before_zero(target: &Target<'_>, timestamp: &str) {

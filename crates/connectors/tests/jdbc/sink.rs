@@ -314,7 +314,7 @@ fn postgresql_stores_exact_values() {
         super::keys::reports_merged_strings(&target, &["citext", "email", "varchar(9) COLLATE nocase"]).await;
         checks_an_alter_that_blocks_the_write(&target).await;
         super::source::copies_special_times(&target).await;
-        super::source::reports_an_omitted_time_column(&target).await;
+        super::source::copies_every_type(&target).await;
         super::source::reads_dates_once(&target).await;
         let notations =
             [("numeric", ["1.1", "1.10", "-1.1"]), ("char(5)", ["abc", "abc ", " abc"]), ("int", ["1", "+1", "10"])];

@@ -1,8 +1,7 @@
-//! Dates and times that the source reads in different time zones.
+//! The types of columns that the source reads, and dates and times in different time zones.
 
 use ottla_connect_api::connector::{SinkRecord, SourceTask};
 use ottla_connectors::jdbc::JdbcSource;
-use ottla_env::diagnostic::Diagnostics;
 
 use super::sink::{Target, put};
 use crate::tasks::{poll, source};
@@ -35,11 +34,26 @@ pub(super) async fn copies_special_times(target: &Target<'_>) {
     }
 }
 
-pub(super) async fn reports_an_omitted_time_column(target: &Target<'_>) {
-    let mut task = reader(target, &[("mode", "bulk"), ("query", "SELECT 1 AS id, '10:00+02'::timetz AS zoned")]);
-    let diagnostics = Diagnostics::default();
-    diagnostics.scope(read(&mut *task, 1)).await;
-    assert!(diagnostics.list().iter().any(|entry| entry.code == "column_omitted" && entry.subject == "query.zoned"));
+pub(super) async fn copies_every_type(target: &Target<'_>) {
+    (target.run)(
+        r#"CREATE TYPE pair AS (a int, b text);
+        CREATE TABLE typed (id int PRIMARY KEY, a text[], n inet, i interval, m money, z timetz, r int4range, p pair,
+            b varbit, t time, at timestamptz);
+        INSERT INTO typed VALUES (1, '{"a,b",NULL}', '10.0.0.1', '1 mon 0.000001 s', 1.5, '10:00+02', '[1,5)',
+            (NULL, NULL), '101', '10:00:00.000001', '2026-01-01 00:00:00.123456Z');
+        INSERT INTO typed (id) VALUES (2); DROP TABLE IF EXISTS copy; CREATE TABLE copy (LIKE typed INCLUDING ALL)"#,
+    );
+    let own = [("mode", "incrementing"), ("query", "SELECT * FROM typed")];
+    let error = poll(&mut *reader(target, &own)).await.unwrap_err();
+    assert!(error.message.contains("column t: ") && error.message.contains("timestamp.granularity"), "{error}");
+    assert!(!error.allows_restart());
+    for granularity in ["micros_long", "nanos_long", "micros_iso_datetime_string"] {
+        (target.run)("TRUNCATE copy");
+        let mut task = reader(target, &[own[0], own[1], ("timestamp.granularity", granularity)]);
+        let mut sink = target.sink(&[("pk.mode", "record_value"), ("pk.fields", "id"), ("delete.enabled", "false")]);
+        put(&mut sink, read(&mut *task, 2).await).await.unwrap();
+        target.has(2, "typed JOIN copy ON typed::text = copy::text");
+    }
 }
 
 /// Reads more rows than the drivers buffer, from the table `wide`. São Paulo had no midnight on this date.

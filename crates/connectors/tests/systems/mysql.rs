@@ -168,17 +168,21 @@ impl Mysql {
         ]
     }
 
-    /// Runs statements in the database `shop`.
-    pub(crate) fn run(&self, sql: &str) {
-        let output = Command::new("mariadb")
+    /// A client in the database `shop` that runs the statements of its input, and prints only their rows.
+    pub(crate) fn client(&self) -> Command {
+        let mut client = Command::new("mariadb");
+        client
             .args(["--no-defaults", "--host=127.0.0.1", "--user=shop", "--database=shop"])
-            .args(["--default-character-set=utf8mb4"])
+            .args(["--default-character-set=utf8mb4", "--unbuffered", "--skip-column-names"])
             .arg(format!("--port={}", self.port))
             .arg(format!("--ssl-ca={}", self.directory.path().join("cert.pem").display()))
-            .arg(format!("--execute={sql}"))
-            .env("MYSQL_PWD", PASSWORD)
-            .output()
-            .unwrap();
+            .env("MYSQL_PWD", PASSWORD);
+        client
+    }
+
+    /// Runs statements in the database `shop`.
+    pub(crate) fn run(&self, sql: &str) {
+        let output = self.client().arg(format!("--execute={sql}")).output().unwrap();
         assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
     }
 }

@@ -53,6 +53,15 @@ fn user() -> Option<u32> {
 impl Postgres {
     /// `None` if no server is installed, which the output tells.
     pub(crate) async fn start() -> Option<Self> {
+        Self::start_from(None).await
+    }
+
+    /// Starts a standby of this server.
+    pub(crate) async fn standby(&self) -> Self {
+        Self::start_from(Some(self.port)).await.unwrap()
+    }
+
+    async fn start_from(primary: Option<u16>) -> Option<Self> {
         let Some(programs) = programs() else {
             println!(
                 "NOT RUN: PostgreSQL is not installed; install it, or name the directory of its programs in OTTLA_POSTGRES"
@@ -79,10 +88,16 @@ impl Postgres {
             command.current_dir(directory.path()).stdout(Stdio::null()).stderr(Stdio::null());
             command
         };
-        let made = command("initdb")
-            .args(["-D", "data", "-E", "UTF8", "-U", "shop", "-A", "scram-sha-256", "-N", "--pwfile=password"])
-            .status();
-        assert!(made.unwrap().success(), "initdb makes a cluster");
+        let made = match primary {
+            None => command("initdb")
+                .args(["-D", "data", "-E", "UTF8", "-U", "shop", "-A", "scram-sha-256", "-N", "--pwfile=password"])
+                .status(),
+            Some(port) => command("pg_basebackup")
+                .env("PGPASSWORD", PASSWORD)
+                .args(["-D", "data", "-R", "-N", "-c", "fast", "-h", "127.0.0.1", "-U", "shop", "-p", &port.to_string()])
+                .status(),
+        };
+        assert!(made.unwrap().success(), "the data directory is created");
         let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         drop(listener);
@@ -92,6 +107,7 @@ impl Postgres {
             "unix_socket_directories=".to_owned(),
             "fsync=off".to_owned(),
             "wal_level=logical".to_owned(),
+            "max_prepared_transactions=4".to_owned(),
             "ssl=on".to_owned(),
             format!("ssl_cert_file={}", path("cert.pem").display()),
             format!("ssl_key_file={}", path("key.pem").display()),
@@ -117,6 +133,14 @@ impl Postgres {
         psql.env("PGPASSWORD", PASSWORD).args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-U", "shop"]);
         let output = psql.args(["-v", "ON_ERROR_STOP=1", "-c", statements, database]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// A client that runs the statements of its input, and prints only their rows.
+    pub(crate) fn client(&self) -> Command {
+        let mut psql = Command::new(programs().unwrap().join("psql"));
+        psql.env("PGPASSWORD", PASSWORD).args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-U", "shop"]);
+        psql.args(["-XqAt", "-v", "ON_ERROR_STOP=1", "postgres"]);
+        psql
     }
 
     /// The properties with which Debezium's connector reaches the server.

@@ -129,7 +129,7 @@ pub(super) enum Kind {
     Date,
     Time,
     Timestamp,
-    /// A type that no field of a record has, by its name.
+    /// A type without an equivalent in Connect, by its name. Its values are text.
     Other(String),
 }
 
@@ -142,6 +142,8 @@ pub(super) struct Column {
     pub(super) is_optional: bool,
     /// Whether the database numbers its rows.
     pub(super) is_numbered: bool,
+    /// MySQL only: whether it is part of a primary key.
+    pub(super) is_key: bool,
     /// Whether it has the time of the server's clock, in the time zone of the server.
     pub(super) is_local: bool,
 }

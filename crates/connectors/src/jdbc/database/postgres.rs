@@ -248,11 +248,18 @@ impl Postgres {
                     kind: kind(column.type_(), column.type_modifier()),
                     is_optional: !is_required,
                     is_numbered,
+                    is_key: false,
                     is_local: false,
                 }
             })
             .collect();
         let kinds: Vec<Kind> = columns.iter().map(|column| column.kind.clone()).collect();
+        let statement = match columns.iter().find(|column| matches!(column.kind, Kind::Other(_))) {
+            Some(Column { name, .. }) => self.client.prepare(&with_texts(sql, &columns)).await.map_err(|error| {
+                classify(error).context(format_args!("cannot read column {name} as text; cast it in query"))
+            })?,
+            None => statement,
+        };
         let parameters = self.clock.write(parameters, true);
         let rows = self.client.query_raw(&statement, parameters.iter()).await.map_err(classify)?;
         let clock = self.clock.clone();
@@ -277,6 +284,21 @@ impl Postgres {
         let declared = |row: &Row| Ok(((row.try_get(0)?, row.try_get(1)?), (row.try_get(2)?, row.try_get(3)?)));
         rows.iter().map(declared).collect()
     }
+}
+
+/// A query with the server's text for each column of a type that Connect lacks. The driver only requests binary values.
+fn with_texts(sql: &str, columns: &[Column]) -> String {
+    let item = |(index, column): (usize, &Column)| {
+        let name = column.name.replace('"', "\"\"");
+        match column.kind {
+            // Unlike a cast, `format` uses the type's output function. IS NULL would be true for a row of nulls.
+            Kind::Other(_) => format!("CASE num_nulls(c{index}) WHEN 0 THEN format('%s', c{index}) END AS \"{name}\""),
+            _ => format!("c{index} AS \"{name}\""),
+        }
+    };
+    let items: Vec<String> = columns.iter().enumerate().map(item).collect();
+    let names: Vec<String> = (0..columns.len()).map(|index| format!("c{index}")).collect();
+    format!("WITH ottla_rows({}) AS ({sql}\n) SELECT {} FROM ottla_rows", names.join(","), items.join(","))
 }
 
 /// Whether a parameter of a connection has an effect.
@@ -389,7 +411,7 @@ fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, DataErro
         let found = if *base == Type::TIMESTAMPTZ { found } else { found.map(|cell| clock.read(cell)) };
         found.ok_or_else(|| {
             let name = column.map_or("", |column| column.name());
-            DataError::needs_operator(format!("cannot convert a value of column {name}"))
+            DataError::needs_operator(format!("cannot convert a value of column {name}; cast the column to text in query"))
         })
     };
     kinds.iter().enumerate().map(cell).collect()
@@ -410,7 +432,7 @@ fn cell(kind: &Kind, base: &Type, raw: &[u8]) -> Option<Cell> {
         Kind::Text if *base == Type::UUID => Cell::Text(uuid::Uuid::from_slice(raw).ok()?.to_string()),
         // The first byte is the version of the form.
         Kind::Text if *base == Type::JSONB => Cell::Text(String::from_utf8(raw.get(1..)?.to_vec()).ok()?),
-        Kind::Text => Cell::Text(String::from_utf8(raw.to_vec()).ok()?),
+        Kind::Text | Kind::Other(_) => Cell::Text(String::from_utf8(raw.to_vec()).ok()?),
         Kind::Bytes => Cell::Bytes(raw.to_vec().into()),
         Kind::Date => Cell::Date(i32()?.saturating_add(EPOCH_DAYS)),
         Kind::Time => Cell::Time(i64()?),
@@ -419,7 +441,7 @@ fn cell(kind: &Kind, base: &Type, raw: &[u8]) -> Option<Cell> {
             us => us.checked_add(EPOCH_US)?,
         }),
         // No column of PostgreSQL has these.
-        Kind::Int8 | Kind::Decimal { .. } | Kind::Other(_) => Cell::Null,
+        Kind::Int8 | Kind::Decimal { .. } => return None,
     })
 }
 

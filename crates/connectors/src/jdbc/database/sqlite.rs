@@ -13,7 +13,7 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, ErrorCode, Row, Statement, params_from_iter};
 use tokio::sync::{mpsc, oneshot};
 
-use super::super::value::{Cell, parse_time, parse_timestamp, timestamp_ms, timestamp_us};
+use super::super::value::{Cell, DAY_US, parse_time, parse_timestamp, timestamp_ms, timestamp_us};
 use super::rejection::of_sqlite as write_error;
 use super::{Column, Effect, Kind, Probes, Selected, Violation, Write, WriteError};
 use crate::database::server_error;
@@ -313,12 +313,13 @@ fn column(statement: &Statement<'_>, place: usize) -> rusqlite::Result<Column> {
             kind: Kind::Other(String::new()),
             is_optional: true,
             is_numbered: false,
+            is_key: false,
             is_local: false,
         });
     };
     let declared = declared.map(|declared| declared.to_string_lossy().into_owned()).unwrap_or_default();
     let is_numbered = is_key && declared.eq_ignore_ascii_case("INTEGER");
-    Ok(Column { name, kind: kind(&declared), is_optional: !is_required && !is_numbered, is_numbered, is_local: false })
+    Ok(Column { name, kind: kind(&declared), is_optional: !is_required && !is_numbered, is_numbered, is_key: false, is_local: false })
 }
 
 /// The type of a declared one, by SQLite's rules and the names that other databases have.
@@ -367,7 +368,8 @@ fn cells<'v>(
         cell(kind, value).ok_or_else(|| {
             let stored = value.data_type();
             DataError::needs_operator(format!(
-                "column {name} has a value of type {stored} that cannot be converted to {kind:?}"
+                "column {name} has a value of type {stored} that cannot be converted exactly to {kind:?}; \
+                 cast the column to text in query"
             ))
         })
     };
@@ -383,28 +385,30 @@ fn cell(kind: &Kind, value: ValueRef<'_>) -> Option<Cell> {
         ValueRef::Real(value) => Some(value.to_string()),
         _ => text().map(str::to_owned),
     };
+    // Digits beyond microseconds would be dropped.
+    let is_exact = |text: &&str| text.split_once('.').is_none_or(|(_, end)| end.trim_end_matches(['Z', ' ', '0']).len() <= 6);
+    let time = || text().filter(is_exact);
     if value == ValueRef::Null {
         return Some(Cell::Null);
     }
     Some(match kind {
-        Kind::Boolean => Cell::Boolean(whole()? != 0),
+        Kind::Boolean => Cell::Boolean(whole().filter(|number| matches!(number, 0 | 1))? == 1),
         Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64 => Cell::Whole(whole().or_else(|| text()?.parse().ok())?),
         Kind::Float32 | Kind::Float64 => Cell::Double(printed()?.parse().ok()?),
         Kind::Numeric { .. } | Kind::Decimal { .. } => Cell::Decimal(Decimal::parse(&printed()?)?),
         Kind::Text | Kind::Other(_) => Cell::Text(printed()?),
         Kind::Bytes => Cell::Bytes(value.as_bytes().ok()?.to_vec().into()),
         Kind::Date => {
-            let ms = whole().or_else(|| Some(parse_timestamp(text()?)?.div_euclid(1_000)))?;
-            Cell::Date(i32::try_from(ms.div_euclid(DAY_MS)).ok()?)
+            let us = whole().map_or_else(|| parse_timestamp(time()?), |ms| ms.checked_mul(1_000))?;
+            Cell::Date(i32::try_from(us / DAY_US).ok().filter(|_| us % DAY_US == 0)?)
         }
         Kind::Time => Cell::Time(match whole() {
-            Some(ms) => ms.rem_euclid(DAY_MS) * 1_000,
-            None => parse_time(text()?)?,
+            Some(ms) => (0..=DAY_MS).contains(&ms).then(|| ms * 1_000)?,
+            None => parse_time(time()?)?,
         }),
         Kind::Timestamp => Cell::Timestamp(match whole() {
             Some(ms) => timestamp_us(ms)?,
-            // SQLite's own functions round to milliseconds.
-            None => (parse_timestamp(text()?)? + 500).div_euclid(1_000) * 1_000,
+            None => parse_timestamp(time()?)?,
         }),
     })
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Decimal, Field, Logical, Schema, Type, Value};
 
+use super::super::clock::Clock;
 use super::super::database::{Column, Kind};
-use super::super::value::{Cell, timestamp_ms};
+use super::super::value::Cell;
+use super::granularity::Granularity;
 use crate::database::precision::Precision;
-use crate::warnings;
 
 /// The scale of decimal numbers whose column has none.
 const MOST_SCALE: i32 = 127;
@@ -26,35 +27,38 @@ pub(super) enum NumericMapping {
     PrecisionOnly,
     /// Those that fit into 64 bits become whole or floating-point numbers.
     BestFit,
-    /// All with digits after the point become floating-point numbers.
+    /// All with digits after the point become floating-point numbers, even if that rounds them.
     BestFitEagerDouble,
+}
+
+/// How records represent numbers and times.
+#[derive(Debug, Clone)]
+pub(super) struct Formats {
+    pub(super) numeric: NumericMapping,
+    pub(super) granularity: Granularity,
+    pub(super) clock: Clock,
 }
 
 /// The schema of a table's records, and the values of its rows.
 #[derive(Debug)]
 pub(super) struct Fields {
-    columns: Vec<Column>,
+    pub(super) columns: Vec<Column>,
     pub(super) schema: Arc<Schema>,
-    /// The place of each field among the columns. Columns of other types have none.
-    places: Vec<usize>,
+    formats: Formats,
 }
 
 impl Fields {
     /// The fields of columns; `name` is the table.
-    pub(super) fn new(name: Option<&str>, columns: Vec<Column>, mapping: NumericMapping) -> Self {
-        let (mut fields, mut places) = (Vec::with_capacity(columns.len()), Vec::with_capacity(columns.len()));
-        for (place, column) in columns.iter().enumerate() {
-            let Some(schema) = schema(&column.kind, mapping) else {
-                warnings::QUERY_COLUMN.report(&format!("{}.{}", name.unwrap_or("query"), column.name));
-                continue;
-            };
-            let schema = if column.is_optional { schema.optional() } else { schema };
-            fields.push(Field { name: column.name.clone(), schema: Arc::new(schema) });
-            places.push(place);
-        }
-        let mut schema = Schema::new(Type::Struct(fields));
+    pub(super) fn new(name: Option<&str>, columns: Vec<Column>, formats: Formats) -> Self {
+        let field = |column: &Column| {
+            let schema = schema(&column.kind, &formats);
+            // A topic can have older records without such a field, and a registry only lets optional ones be added.
+            let is_optional = column.is_optional || matches!(column.kind, Kind::Other(_));
+            Field { name: column.name.clone(), schema: Arc::new(if is_optional { schema.optional() } else { schema }) }
+        };
+        let mut schema = Schema::new(Type::Struct(columns.iter().map(field).collect()));
         schema.name = name.map(str::to_owned);
-        Self { columns, schema: Arc::new(schema), places }
+        Self { columns, schema: Arc::new(schema), formats }
     }
 
     /// Whether these are the fields of the columns.
@@ -62,26 +66,27 @@ impl Fields {
         self.columns == columns
     }
 
-    /// The value of a record.
+    /// The value of a record. Fails if a field cannot represent its column's value exactly.
     pub(super) fn value(&self, row: &[Cell]) -> Result<Value, DataError> {
-        let fields = self.schema.fields().iter().zip(&self.places).map(|(field, place)| {
-            let cell = row.get(*place).unwrap_or(&Cell::Null);
-            let subject = || format!("{}.{}", self.schema.name.as_deref().unwrap_or("query"), field.name);
-            match (cell, &field.schema.kind) {
-                (Cell::Time(us) | Cell::Timestamp(us), _) if us % 1_000 != 0 && ![i64::MAX, i64::MIN].contains(us) => {
-                    warnings::QUERY_MICROSECONDS.report(&subject());
+        let Formats { numeric, granularity, clock } = &self.formats;
+        let fields = self.schema.fields().iter().zip(row).map(|(field, cell)| {
+            let value = match cell {
+                Cell::Time(us) => granularity.value(*us, true, clock),
+                Cell::Timestamp(us) => granularity.value(*us, false, clock),
+                Cell::Decimal(number)
+                    if field.schema.kind == Type::Float64
+                        && *numeric != NumericMapping::BestFitEagerDouble
+                        && !Precision::Float64.keeps_decimal(number) =>
+                {
+                    Err("a double would round it; set numeric.mapping to none to keep its digits, or to \
+                         best_fit_eager_double to round it")
                 }
-                (Cell::Decimal(number), Type::Float64) if !Precision::Float64.keeps_decimal(number) => {
-                    warnings::QUERY_DOUBLE.report(&subject());
-                }
-                _ => {}
-            }
-            value(&field.schema, cell).ok_or_else(|| {
-                DataError::new(format!(
-                    "column {} has the value {}, which is invalid for its field",
-                    field.name,
-                    cell.text()
-                ))
+                _ => value(&field.schema, cell)
+                    .ok_or("it does not fit the type of its field; cast the column to a decimal or to text in query"),
+            };
+            value.map_err(|cause| {
+                let table = self.schema.name.as_ref().map(|name| format!(" of table {name}")).unwrap_or_default();
+                DataError::needs_operator(format!("cannot copy a value of column {}{table}: {cause}", field.name))
             })
         });
         Ok(Value::Struct(fields.collect::<Result<_, _>>()?))
@@ -94,7 +99,7 @@ impl Fields {
     }
 }
 
-fn schema(kind: &Kind, mapping: NumericMapping) -> Option<Schema> {
+fn schema(kind: &Kind, formats: &Formats) -> Schema {
     let kind = match kind {
         Kind::Boolean => Type::Boolean,
         Kind::Int8 => Type::Int8,
@@ -103,16 +108,15 @@ fn schema(kind: &Kind, mapping: NumericMapping) -> Option<Schema> {
         Kind::Int64 => Type::Int64,
         Kind::Float32 => Type::Float32,
         Kind::Float64 => Type::Float64,
-        Kind::Text => Type::String,
+        Kind::Text | Kind::Other(_) => Type::String,
         Kind::Bytes => Type::Bytes,
-        Kind::Date => return Some(Logical::Date.schema()),
-        Kind::Time => return Some(Logical::Time.schema()),
-        Kind::Timestamp => return Some(Logical::Timestamp.schema()),
-        Kind::Numeric { precision, scale } => return Some(numeric(*precision, *scale, mapping)),
-        Kind::Decimal { precision, scale } => return Some(numeric(*precision, Some(*scale), NumericMapping::None)),
-        Kind::Other(_) => return None,
+        Kind::Date => return Logical::Date.schema(),
+        Kind::Time => return formats.granularity.schema(Logical::Time),
+        Kind::Timestamp => return formats.granularity.schema(Logical::Timestamp),
+        Kind::Numeric { precision, scale } => return numeric(*precision, *scale, formats.numeric),
+        Kind::Decimal { precision, scale } => return numeric(*precision, Some(*scale), NumericMapping::None),
     };
-    Some(Schema::new(kind))
+    Schema::new(kind)
 }
 
 fn numeric(precision: i32, scale: Option<i32>, mapping: NumericMapping) -> Schema {
@@ -152,8 +156,6 @@ fn value(schema: &Schema, cell: &Cell) -> Option<Value> {
                 Value::Bytes(number.with_scale(scale)?.to_bytes().into())
             }
             (Logical::Date, Cell::Date(days)) => Value::Int32(*days),
-            (Logical::Time, Cell::Time(us)) => Value::Int32(i32::try_from(us / 1_000).ok()?),
-            (Logical::Timestamp, Cell::Timestamp(us)) => Value::Int64(timestamp_ms(*us)),
             (_, Cell::Null) if schema.is_optional => Value::Null,
             _ => return None,
         });
@@ -191,7 +193,7 @@ mod tests {
     #[test]
     fn decimal_numbers_become_others_as_the_mapping_says() {
         use NumericMapping::{BestFit, BestFitEagerDouble, None as Never, PrecisionOnly};
-        let kind = |precision, scale, mapping| schema(&Kind::Numeric { precision, scale }, mapping).unwrap();
+        let kind = |precision, scale, mapping| numeric(precision, scale, mapping);
         let cases = [
             (10, Some(0), PrecisionOnly, Some(Type::Int64)),
             (4, Some(0), PrecisionOnly, Some(Type::Int16)),
@@ -219,19 +221,27 @@ mod tests {
             kind,
             is_optional,
             is_numbered: false,
+            is_key: false,
             is_local: false,
         };
         let columns = vec![
             column("id", Kind::Int32, false),
-            column("box", Kind::Other("box".to_owned()), true),
-            column("Price", Kind::Numeric { precision: 5, scale: Some(2) }, true),
+            column("box", Kind::Other("box".to_owned()), false),
+            column("Price", Kind::Numeric { precision: 18, scale: Some(2) }, true),
         ];
-        let fields = Fields::new(Some("orders"), columns, NumericMapping::None);
-        assert_eq!((fields.schema.fields().len(), fields.place("price")), (2, Some(2)));
-        let price = Cell::Decimal(Decimal::parse("1.5").unwrap());
-        let row = fields.value(&[Cell::Whole(7), Cell::Null, price]);
-        assert_eq!(row, Ok(Value::Struct(vec![Value::Int32(7), Value::Bytes(vec![0, 150].into())])));
-        let error = fields.value(&[Cell::Null, Cell::Null, Cell::Null]).unwrap_err();
-        assert!(error.to_string().contains("column id"), "{error}");
+        let value = |numeric, id, price| {
+            let formats = Formats { numeric, granularity: Granularity::parse(""), clock: Clock::default() };
+            let fields = Fields::new(Some("orders"), columns.clone(), formats);
+            assert_eq!((fields.schema.fields()[1].schema.is_optional, fields.place("price")), (true, Some(2)));
+            fields.value(&[id, Cell::Text("(1,1)".to_owned()), Cell::Decimal(Decimal::parse(price).unwrap())])
+        };
+        let row = |price| Ok(Value::Struct(vec![Value::Int32(7), Value::String("(1,1)".to_owned()), price]));
+        assert_eq!(value(NumericMapping::None, Cell::Whole(7), "1.5"), row(Value::Bytes(vec![0, 150].into())));
+        assert!(value(NumericMapping::None, Cell::Null, "1").unwrap_err().message.contains("column id"));
+        let long = "9999999999999999.99";
+        assert_eq!(value(NumericMapping::BestFit, Cell::Whole(7), "0.10"), row(Value::Float64(0.1)));
+        assert_eq!(value(NumericMapping::BestFitEagerDouble, Cell::Whole(7), long), row(Value::Float64(1e16)));
+        let error = value(NumericMapping::BestFit, Cell::Whole(7), long).unwrap_err();
+        assert!(!error.allows_restart() && error.message.contains("column Price of table orders"), "{error}");
     }
 }

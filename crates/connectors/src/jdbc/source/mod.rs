@@ -3,12 +3,15 @@
 mod choice;
 pub(super) mod connector;
 mod fields;
+mod granularity;
 mod position;
 mod query;
 mod reader;
 pub(super) mod settings;
 mod tokens;
+mod writers;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +35,8 @@ use settings::Settings;
 
 /// The longest wait for a query that is not due.
 const IDLE: Duration = Duration::from_millis(500);
+/// The shortest pause before open transactions are checked again. It grows with the wait, up to the poll interval.
+const MIN_RECHECK: Duration = Duration::from_millis(20);
 
 /// A query whose rows arrive.
 #[derive(Debug)]
@@ -48,7 +53,8 @@ struct Running {
 struct Started {
     reader: Reader,
     database: Option<Database>,
-    outcome: Result<(Arc<Fields>, Selected), DataError>,
+    is_new_connection: bool,
+    outcome: Result<Option<(Arc<Fields>, Selected)>, DataError>,
 }
 
 /// Reads the rows of tables, or of a query, that are new since the last time.
@@ -64,6 +70,8 @@ pub(super) struct JdbcSourceTask {
     running: Option<Running>,
     /// Records for the next poll.
     ready: Vec<SourceRecord>,
+    /// Since when and why topics wait for open transactions.
+    waits: BTreeMap<String, (i64, String)>,
     health: Health,
 }
 
@@ -75,11 +83,11 @@ impl SourceTask for JdbcSourceTask {
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         Box::pin(async {
             if self.running.is_none() && !self.start().await? {
-                self.health.end_wait();
+                self.report_progress(Health::end_wait);
                 return Ok(Vec::new());
             }
             self.read().await?;
-            self.health.end_wait();
+            self.report_progress(Health::end_wait);
             Ok(std::mem::take(&mut self.ready))
         })
     }
@@ -121,11 +129,12 @@ impl JdbcSourceTask {
             starting: None,
             running: None,
             ready: Vec::new(),
+            waits: BTreeMap::new(),
             health: Health::default(),
         })
     }
 
-    /// Runs the query that is due first. Returns false after a while if none is.
+    /// Runs the query that is due first. Returns false if it has no rows to read, or after a while if none is due.
     async fn start(&mut self) -> Result<bool, DataError> {
         if self.starting.is_none() {
             let next = self.idle.iter().enumerate().min_by_key(|(_, reader)| reader.due_ms);
@@ -137,21 +146,52 @@ impl JdbcSourceTask {
             };
             let (settings, offsets) = (Arc::clone(&self.settings), Arc::clone(&self.offsets));
             let reader = self.idle.swap_remove(place);
-            self.health.begin_wait(unanswered(&reader));
+            self.report_progress(|health| health.begin_wait(unanswered(&reader)));
             let query = query(settings, offsets, self.database.take(), reader);
             self.starting = Some(task::spawn("jdbc-query", diagnostics().scope(query)).abort_on_drop());
         }
         let Some(starting) = &mut self.starting else { return Ok(false) };
         let started = starting.await;
         self.starting = None;
-        let Started { reader, database, outcome } = started.map_err(|error| DataError::new(error.to_string()))?;
+        let Started { mut reader, database, is_new_connection, outcome } =
+            started.map_err(|error| DataError::new(error.to_string()))?;
         self.database = database;
-        match outcome {
-            Ok((fields, selected)) => {
-                self.running = Some(Running { reader, fields, selected, held: None });
-                Ok(true)
+        if is_new_connection {
+            self.idle.iter_mut().for_each(|other| other.pending = None);
+        }
+        self.note_wait(&reader);
+        let rows = match outcome {
+            Ok(rows) => rows,
+            Err(error) => return self.postpone(reader, error).map(|()| false),
+        };
+        let Some((fields, selected)) = rows else {
+            if std::mem::take(&mut reader.has_failed) && !self.idle.iter().any(|other| other.has_failed) {
+                self.health.working();
             }
-            Err(error) => self.postpone(reader, error).map(|()| false),
+            let waited = reader.pending.as_ref().map(|pending| time::monotonic_ms().abs_diff(pending.since_ms));
+            let pause = waited.map_or(Duration::MAX, |ms| Duration::from_millis(ms).max(MIN_RECHECK));
+            self.rest(reader, pause.min(self.settings.poll_interval));
+            return Ok(false);
+        };
+        self.running = Some(Running { reader, fields, selected, held: None });
+        Ok(true)
+    }
+
+    fn note_wait(&mut self, reader: &Reader) {
+        if let Some(pending) = &reader.pending {
+            self.waits.insert(reader.topic.clone(), (pending.since_ms, pending.cause.clone()));
+        } else if let Some(ended) = self.waits.remove(&reader.topic)
+            && self.waits.values().all(|other| ended <= *other)
+        {
+            self.health.extend_wait();
+        }
+    }
+
+    /// Reports the longest wait for a transaction instead, if there is one. Progress of other tables must not hide it.
+    fn report_progress(&self, report: impl FnOnce(&Health)) {
+        match self.waits.values().min() {
+            Some((_, cause)) => self.health.begin_wait(cause),
+            None => report(&self.health),
         }
     }
 
@@ -176,7 +216,7 @@ impl JdbcSourceTask {
     /// Takes rows until there are enough for a poll, or no more.
     async fn read(&mut self) -> Result<(), DataError> {
         if let Some(running) = &self.running {
-            self.health.begin_wait(unanswered(&running.reader));
+            self.report_progress(|health| health.begin_wait(unanswered(&running.reader)));
         }
         while self.ready.len() < self.settings.max_rows {
             let Some(running) = &mut self.running else { return Ok(()) };
@@ -187,7 +227,9 @@ impl JdbcSourceTask {
                     {
                         self.health.working();
                     }
-                    self.health.extend_wait();
+                    if self.waits.is_empty() {
+ self.health.extend_wait();
+}
                     let is_last = row.is_none();
                     self.ready.extend(running.take(&self.settings, row)?);
                     if !is_last {
@@ -214,6 +256,7 @@ async fn query(
     mut database: Option<Database>,
     mut reader: Reader,
 ) -> Started {
+    let mut is_new_connection = false;
     let run = async {
         if settings.poll_interval.as_millis() >= u128::from(PAUSE_MS.unsigned_abs())
             && let Some(known) = &mut database
@@ -223,12 +266,15 @@ async fn query(
         }
         let database = match &mut database {
             Some(database) => database,
-            None => database.insert(settings.access.connect().await?),
+            None => {
+                (is_new_connection, reader.pending) = (true, None);
+                database.insert(settings.access.connect().await?)
+            }
         };
         reader.query(database, &settings, &*offsets).await
     };
     let outcome = run.await;
-    Started { reader, database, outcome }
+    Started { reader, database, is_new_connection, outcome }
 }
 
 impl Running {

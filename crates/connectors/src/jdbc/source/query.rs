@@ -38,24 +38,39 @@ pub(super) fn has_limit(query: &str, dialect: Dialect) -> bool {
     (1..tokens.len()).any(|index| LIMITS.iter().any(|limit| tokens.has(index, limit)) && !is_name(index))
 }
 
-/// Whether a query must run only once for each poll, and without an upper bound: a statement with RETURNING or a
-/// table function can consume its rows.
-pub(super) fn must_run_once(query: &str, dialect: Dialect) -> bool {
-    let tokens = Tokens::flat(query, dialect);
-    let is_function = |mut name: usize| {
-        while tokens.get(name + 1) == "." {
-            name += 2;
-        }
-        tokens.get(name) != "(" && tokens.get(name + 1) == "("
-    };
-    let precedes_table = |index| ["FROM", "JOIN", "LATERAL"].iter().any(|word| tokens.has(index, word));
-    tokens.find(0, &["RETURNING", "INSERT INTO", "DELETE FROM", "MERGE INTO"]).is_some()
-        || (0..tokens.len()).any(|index| precedes_table(index) && is_function(index + 1))
+/// Whether a query contains a statement that changes rows.
+pub(super) fn modifies(query: &str, dialect: Dialect) -> bool {
+    Tokens::flat(query, dialect).find(0, &["RETURNING", "INSERT INTO", "DELETE FROM", "MERGE INTO"]).is_some()
 }
 
-/// Whether a query contains a window function, which sees only the rows that the WHERE clause selects.
+/// The names of the functions that a query reads like tables.
+pub(super) fn table_functions(query: &str, dialect: Dialect) -> Vec<String> {
+    let tokens = Tokens::flat(query, dialect);
+    let function = |mut index: usize| {
+        while tokens.get(index + 1) == "." {
+            index += 2;
+        }
+        let name = tokens.get(index);
+        (name != "(" && tokens.get(index + 1) == "(")
+            .then(|| if name.starts_with('"') { name.trim_matches('"').to_owned() } else { name.to_lowercase() })
+    };
+    let precedes_table = |index: &usize| ["FROM", "JOIN", "LATERAL"].iter().any(|word| tokens.has(*index, word));
+    (0..tokens.len()).filter(precedes_table).filter_map(|index| function(index + 1)).collect()
+}
+
+/// Whether a query has a window function outside of its subqueries. It sees only the rows that the WHERE clause selects.
 pub(super) fn has_window(query: &str, dialect: Dialect) -> bool {
-    Tokens::flat(query, dialect).find(0, &["OVER"]).is_some()
+    let tokens = Tokens::flat(query, dialect);
+    // Whether each open parenthesis begins a subquery.
+    let mut open = Vec::new();
+    (0..tokens.len()).any(|index| {
+        match tokens.get(index) {
+            "(" => open.push(tokens.has(index + 1, "SELECT") || tokens.has(index + 1, "WITH")),
+            ")" => _ = open.pop(),
+            _ => {}
+        }
+        tokens.has(index, "OVER") && !open.contains(&true)
+    })
 }
 
 /// Whether a query contains a cast.
@@ -76,7 +91,7 @@ pub(super) fn forms(query: &str, columns: &[&str], dialect: Dialect) -> Vec<Form
     let tokens = Tokens::new(query, dialect);
     let (end, text) = (tokens.len(), tokens.before(tokens.len()));
     let subquery = Form { prefix: format!("SELECT * FROM ({text}) ottla_query WHERE"), is_subquery: true };
-    if tokens.find(0, &SET_OPERATORS).is_some() {
+    if tokens.find(0, &SET_OPERATORS).is_some() || has_window(query, dialect) {
         return vec![subquery];
     }
     let from = (1..end).find(|index| tokens.has(*index, "FROM") && !tokens.has(index - 1, "DISTINCT")).unwrap_or(end);
@@ -87,7 +102,6 @@ pub(super) fn forms(query: &str, columns: &[&str], dialect: Dialect) -> Vec<Form
     let extended = Form { prefix, is_subquery: false };
     let has_later_clause = tokens.find(from, &[&LIMITS[..], &LOCKS, &OTHER_CLAUSES].concat()).is_some();
     if has_later_clause
-        || has_window(query, dialect)
         || columns.iter().any(|column| is_alias(&tokens, from, column, dialect))
     {
         vec![subquery, extended]
@@ -221,13 +235,21 @@ mod tests {
 
     #[test]
     fn side_effects_are_found() {
-        for (query, expected) in [
-            ("WITH m AS (UPDATE t SET sent = true RETURNING *) SELECT * FROM m", true),
-            ("SELECT * FROM queue.take(5)", true),
-            ("SELECT lower(v), 'over' FROM ((SELECT * FROM s.t)) t JOIN u USING (id)", false),
+        for (query, is_change, functions) in [
+            ("WITH m AS (UPDATE t SET sent = true RETURNING *) SELECT * FROM m", true, &[][..]),
+            ("SELECT * FROM queue.Take(5) JOIN \"Rows\"() ON true", false, &["take", "Rows"]),
+            ("SELECT lower(v), 'over' FROM ((SELECT * FROM s.t)) t JOIN u USING (id)", false, &[]),
         ] {
-            assert_eq!(must_run_once(query, Dialect::Postgres), expected, "{query}");
+            assert_eq!(modifies(query, Dialect::Postgres), is_change, "{query}");
+            assert_eq!(table_functions(query, Dialect::Postgres), functions, "{query}");
         }
+    }
+
+    #[test]
+    fn a_condition_never_hides_rows_from_a_window_function() {
+        let is_extended = |query| forms(query, &["id"], Dialect::Mysql).iter().any(|form| !form.is_subquery);
+        assert!(!is_extended("SELECT id, (SELECT 1), coalesce(lag(v) OVER (ORDER BY id), 0) FROM t"));
+        assert!(is_extended("SELECT * FROM (SELECT id, lag(v) OVER (ORDER BY id) FROM t) a JOIN b"));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! [`Reader`]: a table or a query, and how far it is read.
 
+mod range;
+
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
@@ -15,10 +17,19 @@ use super::super::value::{Cell, DAY_US};
 
 use super::fields::{Fields, whole_number};
 use super::position::{self, Position};
-use super::query::{self, Form, Suffix};
+use super::query::{self, Form};
 use super::settings::Settings;
+use super::writers::READ_ONLY;
 use crate::renamed::{self, Renamed, Stored};
-use crate::warnings::PARTIAL_WINDOW;
+use range::{Pending, Range};
+
+/// The order of a result by the position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Ascending,
+    Descending,
+    Any,
+}
 
 /// A table or a query, and how far it is read.
 #[derive(Debug)]
@@ -40,6 +51,10 @@ pub(super) struct Reader {
     is_local: bool,
     /// Whether the columns with the time of the last change are dates.
     has_dates: bool,
+    /// Whether the query can consume the rows that it returns.
+    may_consume: bool,
+    /// Valid only on the connection that found it: after a restart or a failover, transactions have other IDs.
+    pub(super) pending: Option<Pending>,
     /// When the next query is due, by the monotonic clock.
     pub(super) due_ms: i64,
     /// Whether the last query failed.
@@ -69,18 +84,20 @@ impl Reader {
             form: None,
             is_local: false,
             has_dates: false,
+            may_consume: false,
+            pending: None,
             due_ms: 0,
             has_failed: false,
         })
     }
 
-    /// Runs the next query.
+    /// Runs the next query. `None` if no rows can be read now.
     pub(super) async fn query(
         &mut self,
         database: &mut Database,
         settings: &Settings,
         offsets: &dyn OffsetReader,
-    ) -> Result<(Arc<Fields>, Selected), DataError> {
+    ) -> Result<Option<(Arc<Fields>, Selected)>, DataError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let position = match self.position {
             Some(position) => position,
@@ -90,60 +107,19 @@ impl Reader {
                 *self.position.insert(position)
             }
         };
-        let mut selected = match settings.mode.is_bulk() {
+        let selected = match settings.mode.is_bulk() {
             true => {
-                database
-                    .select(&query::whole(&self.base(sql, settings), &settings.suffix, sql.dialect), Vec::new())
-                    .await?
+                let whole = query::whole(&self.base(sql, settings), &settings.suffix, sql.dialect);
+                let may_write = query::modifies(&whole, sql.dialect)
+                    || !query::table_functions(&whole, sql.dialect).is_empty();
+                let mark = if may_write { "" } else { READ_ONLY };
+                Some(database.select(&format!("{mark}{whole}"), Vec::new()).await?)
             }
             false => self.new_rows(database, settings, position).await?,
         };
+        let Some(mut selected) = selected else { return Ok(None) };
         self.classify(&selected.columns);
-        Ok((self.fields(settings, &mut selected.columns), selected))
-    }
-
-    /// Selects the rows after a position.
-    async fn new_rows(
-        &mut self,
-        database: &mut Database,
-        settings: &Settings,
-        position: Position,
-    ) -> Result<Selected, DataError> {
-        let dialect = database.dialect();
-        let suffix = Suffix::new(&settings.suffix, dialect).map_err(DataError::needs_operator)?;
-        let until = match settings.mode.has_timestamp {
-            true => Some(now(database, settings, self.is_local).await? - delay_us(settings)),
-            false => None,
-        };
-        // A limit could end the result among rows with the same position, and the next query would skip the others. It
-        // therefore only determines the last position.
-        let mut last = None;
-        let text = settings.query.as_deref().unwrap_or_default();
-        // A bound in the query's own WHERE clause hides rows from its window functions.
-        let hides_rows = |reader: &Self| {
-            reader.form.as_ref().is_some_and(|form| !form.is_subquery) && query::has_window(text, dialect)
-        };
-        if let Some(last_row) = &suffix.last_row
-            && !query::must_run_once(text, dialect)
-            && !hides_rows(self)
-        {
-            let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, None), until);
-            let mut selected =
-                self.select(database, settings, clauses, &format!("{} {last_row}", suffix.order)).await?;
-            self.classify(&selected.columns);
-            let fields = self.fields(settings, &mut selected.columns);
-            while let Some(row) = selected.rows.next().await {
-                last = Some(self.position_of(settings, &fields, &row?)?);
-            }
-            // The first query has determined the form.
-            last = last.filter(|_| !hides_rows(self));
-        }
-        let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, last), until);
-        let selected = self.select(database, settings, clauses, &format!("{} {}", suffix.order, suffix.locks)).await?;
-        if hides_rows(self) {
-            PARTIAL_WINDOW.report(&self.topic);
-        }
-        Ok(selected)
+        Ok(Some((self.fields(settings, &mut selected.columns), selected)))
     }
 
     /// Runs the first form of the query that the database accepts, with a condition and a suffix.
@@ -166,7 +142,8 @@ impl Reader {
             let (condition, parameters) =
                 condition(self, Sql { quotes: sql.quotes || form.is_subquery && is_qualified, ..sql });
             let statement = format!("{} {condition} {suffix}", form.prefix);
-            match database.select(&statement, parameters).await {
+            let mark = if self.may_consume { "" } else { READ_ONLY };
+            match database.select(&format!("{mark}{statement}"), parameters).await {
                 Ok(selected) => {
                     self.form = Some(form);
                     return Ok(selected);
@@ -175,6 +152,13 @@ impl Reader {
                 Err(error) if settings.is_masked => causes.push(error.message),
                 Err(error) => causes.push(format!("{error} in: {}", statement.trim_end())),
             }
+        }
+        if self.form.is_none() && settings.query.as_ref().is_some_and(|text| query::has_window(text, sql.dialect)) {
+            causes.push(
+                "a query with window functions must run as a subquery, or they would see only the new rows: give its \
+                 columns unique names and remove table names from query.suffix, or define a view"
+                    .to_owned(),
+            );
         }
         Err(DataError::needs_operator(format!("the query for topic {} failed: {}", self.topic, causes.join("; "))))
     }
@@ -243,7 +227,7 @@ impl Reader {
             Some(fields) if fields.are_of(columns) => Arc::clone(fields),
             _ => {
                 let name = self.table.as_ref().map(|table| table.name.as_str());
-                let fields = Arc::new(Fields::new(name, columns.to_vec(), settings.numeric));
+                let fields = Arc::new(Fields::new(name, columns.to_vec(), settings.formats.clone()));
                 Arc::clone(self.fields.insert(fields))
             }
         }
@@ -383,14 +367,9 @@ impl Reader {
         Ok(Position { timestamp: Some(timestamp), ..position })
     }
 
-    /// The condition for the rows after a position and up to a `last` one, their order, and its values.
-    fn condition(
-        &self,
-        sql: Sql,
-        settings: &Settings,
-        (after, last): (Position, Option<Position>),
-        until: Option<i64>,
-    ) -> (String, Vec<Cell>) {
+    /// The condition for the rows in a range, their order, and its values.
+    fn condition(&self, sql: Sql, settings: &Settings, range: Range, order: Order) -> (String, Vec<Cell>) {
+        let Range { after, last, until } = range;
         let clock = &settings.access.credentials.clock;
         // The column under a cast can be text. With a typed parameter, SQLite compares numbers, as MySQL always does,
         // and PostgreSQL rejects the comparison, so that the query becomes a subquery.
@@ -436,8 +415,13 @@ impl Reader {
         if let (Some(changed), Some(until)) = (&changed, until) {
             terms.push(format!("{changed} < {}", place(Cell::Timestamp(until))));
         }
-        let order: Vec<String> = changed.into_iter().chain(number).collect();
-        (format!("{} ORDER BY {} ASC", terms.join(" AND "), order.join(", ")), values)
+        let columns: Vec<String> = changed.into_iter().chain(number).collect();
+        let order = match order {
+            Order::Ascending => format!(" ORDER BY {} ASC", columns.join(", ")),
+            Order::Descending => format!(" ORDER BY {} DESC", columns.join(" DESC, ")),
+            Order::Any => String::new(),
+        };
+        (terms.join(" AND ") + &order, values)
     }
 
     /// The position of a row.
@@ -461,6 +445,10 @@ impl Reader {
         };
         let mut timestamps = self.timestamps.iter().filter_map(cell);
         let timestamp = timestamps.find_map(|cell| match cell {
+            // SQLite compares times after rounding them to milliseconds.
+            Cell::Timestamp(us) if matches!(settings.access.url, DatabaseUrl::Sqlite(_)) && *us != i64::MIN => {
+                Some(us.saturating_add(500).div_euclid(1_000).saturating_mul(1_000))
+            }
             Cell::Timestamp(us) => Some(*us),
             Cell::Date(days) => Some(settings.access.credentials.clock.moment(i64::from(*days).saturating_mul(DAY_US))),
             _ => None,
@@ -489,10 +477,6 @@ fn changed(sql: Sql, columns: &[String]) -> String {
             "(CASE typeof({first}) WHEN 'text' THEN CAST(round((julianday({first}) - 2440587.5) * 86400000.0) AS INTEGER) ELSE {first} END)"
         ),
     }
-}
-
-fn delay_us(settings: &Settings) -> i64 {
-    i64::try_from(settings.delay.as_micros()).unwrap_or(i64::MAX)
 }
 
 /// Whether the first column with the time of a row's last change has the time of the server's clock.

@@ -9,13 +9,14 @@ use super::super::dialect::Dialect;
 use super::super::properties::{
     Access, BATCH_MAX_ROWS, INCREMENTING_COLUMN, INCREMENTING_MAPPING, MASKED_QUERY, MODE, NUMERIC_MAPPING,
     NUMERIC_PRECISION_MAPPING, POLL_INTERVAL, QUERY, QUERY_SUFFIX, TABLE_BLACKLIST, TABLE_EXCLUDE, TABLE_INCLUDE,
-    TABLE_WHITELIST, TIMESTAMP_COLUMN, TIMESTAMP_DELAY, TIMESTAMP_INITIAL, TIMESTAMP_MAPPING, TOPIC_PREFIX,
+    TABLE_WHITELIST, TIMESTAMP_COLUMN, TIMESTAMP_DELAY, TIMESTAMP_GRANULARITY, TIMESTAMP_INITIAL, TIMESTAMP_MAPPING, TOPIC_PREFIX,
     VALIDATE_NON_NULL, duration,
 };
 use super::super::table::TableName;
 use super::super::url::DatabaseUrl;
 use super::choice::{Choice, Mapping};
-use super::fields::NumericMapping;
+use super::fields::{Formats, NumericMapping};
+use super::granularity::Granularity;
 use super::query::{Suffix, has_limit};
 
 /// `mode`: the columns by which a query knows the rows that are new.
@@ -57,7 +58,7 @@ pub(super) struct Settings {
     pub(super) poll_interval: Duration,
     pub(super) max_rows: usize,
     pub(super) prefix: String,
-    pub(super) numeric: NumericMapping,
+    pub(super) formats: Formats,
 }
 
 impl Settings {
@@ -66,8 +67,18 @@ impl Settings {
             return Err(invalid.into());
         }
         let text = |key: &ConfigKey| config.string(key).map(|text| Some(text).filter(|text| !text.is_empty()));
+        let access = Access::new(config)?;
+        let numeric = match config.string(&NUMERIC_MAPPING)?.to_ascii_lowercase().as_str() {
+            "precision_only" => NumericMapping::PrecisionOnly,
+            "best_fit" => NumericMapping::BestFit,
+            "best_fit_eager_double" => NumericMapping::BestFitEagerDouble,
+            _ if config.boolean(&NUMERIC_PRECISION_MAPPING)? => NumericMapping::PrecisionOnly,
+            _ => NumericMapping::None,
+        };
+        let granularity = Granularity::parse(&config.string(&TIMESTAMP_GRANULARITY)?);
         Ok(Self {
-            access: Access::new(config)?,
+            formats: Formats { numeric, granularity, clock: access.credentials.clock.clone() },
+            access,
             mode: Mode::parse(&config.string(&MODE)?),
             number: text(&INCREMENTING_COLUMN)?,
             numbers: Mapping::new(config, &INCREMENTING_MAPPING)?,
@@ -85,13 +96,6 @@ impl Settings {
             poll_interval: duration(config, &POLL_INTERVAL)?,
             max_rows: usize::try_from(config.int(&BATCH_MAX_ROWS)?).unwrap_or(1).max(1),
             prefix: config.string(&TOPIC_PREFIX)?,
-            numeric: match config.string(&NUMERIC_MAPPING)?.to_ascii_lowercase().as_str() {
-                "precision_only" => NumericMapping::PrecisionOnly,
-                "best_fit" => NumericMapping::BestFit,
-                "best_fit_eager_double" => NumericMapping::BestFitEagerDouble,
-                _ if config.boolean(&NUMERIC_PRECISION_MAPPING)? => NumericMapping::PrecisionOnly,
-                _ => NumericMapping::None,
-            },
         })
     }
 }

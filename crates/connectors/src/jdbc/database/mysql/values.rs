@@ -81,6 +81,7 @@ pub(super) fn column(column: &mysql_async::Column) -> Column {
         kind: kind(column),
         is_optional: !flags.contains(ColumnFlags::NOT_NULL_FLAG),
         is_numbered: flags.contains(ColumnFlags::AUTO_INCREMENT_FLAG),
+        is_key: flags.contains(ColumnFlags::PRI_KEY_FLAG),
         is_local: matches!(column.column_type(), ColumnType::MYSQL_TYPE_DATETIME | ColumnType::MYSQL_TYPE_DATETIME2),
     }
 }
@@ -136,7 +137,7 @@ impl Reading {
         let cells = row.into_iter().zip(columns).map(|(value, (name, kind))| {
             self.cell(kind, value)
                 .map(|cell| self.clock.read(cell))
-                .ok_or_else(|| DataError::needs_operator(format!("cannot convert a value of column {name}")))
+                .ok_or_else(|| DataError::needs_operator(format!("cannot convert a value of column {name}; cast the column to text in query")))
         });
         cells.collect()
     }
@@ -158,9 +159,8 @@ impl Reading {
             (Kind::Decimal { .. }, Value::Bytes(digits)) => {
                 Cell::Decimal(Decimal::parse(str::from_utf8(&digits).ok()?)?)
             }
-            (Kind::Text, Value::Bytes(text)) => Cell::Text(String::from_utf8(text).ok()?),
+            (Kind::Text | Kind::Other(_), Value::Bytes(text)) => Cell::Text(String::from_utf8(text).ok()?),
             (Kind::Bytes, Value::Bytes(bytes)) => Cell::Bytes(bytes.into()),
-            (Kind::Other(_), Value::Bytes(_)) => Cell::Null,
             (kind, Value::Date(year, month, day, hours, minutes, seconds, us)) => match self.date(year, month, day)? {
                 Cell::Date(days) if *kind != Kind::Date => {
                     Cell::Timestamp(i64::from(days) * DAY_US + of_day(hours, minutes, seconds, us))
