@@ -23,16 +23,17 @@ const TOLERANCE: &str = "errors.tolerance";
 const SHOWN: usize = 500;
 /// The statuses that concern the body of a request: bad request, conflict, too large and unprocessable.
 const INVALID_RECORD: [u16; 4] = [400, 409, 413, 422];
-/// Parts of the pages with which nginx, Apache httpd, Go and Tomcat answer every request with status 400, because of
-/// the connection or the headers.
+/// How the text begins with which nginx, Apache httpd, Go and Tomcat answer every request with status 400, because of
+/// the connection or the headers. Later parts of a response can repeat the record.
 const INVALID_CONNECTION: [&str; 7] = [
-    "plain HTTP request was sent to HTTPS port",
-    "No required SSL certificate was sent",
-    "The SSL certificate error",
-    "Request Header Or Cookie Too Large",
-    "speaking plain HTTP to an SSL-enabled server port",
-    "sent an HTTP request to an HTTPS server",
-    "host and port requires TLS",
+    "400 The plain HTTP request was sent to HTTPS port",
+    "400 No required SSL certificate was sent",
+    "400 The SSL certificate error",
+    "400 Request Header Or Cookie Too Large",
+    "400 Bad Request Bad Request Your browser sent a request that this server could not understand. Reason: You're \
+     speaking plain HTTP",
+    "Client sent an HTTP request to an HTTPS server",
+    "Bad Request This combination of host and port requires TLS",
 ];
 
 /// The task that sends records.
@@ -72,12 +73,18 @@ pub(super) fn success(server: &str, response: io::Result<FullResponse>, invalid:
     }
     let shown: String = String::from_utf8_lossy(&response.body).chars().take(SHOWN).collect();
     let error = retry::http_error(&response, format!("{server} returned status {}: {shown}", response.status));
-    let is_of_connection = response.status == 400 && INVALID_CONNECTION.iter().any(|part| shown.contains(part));
+    let is_of_connection = response.status == 400 && is_connection_error(&shown);
     Err(if invalid.contains(&response.status) && !is_of_connection && !error.is_retriable() {
         DataError::invalid_record(error)
     } else {
         error
     })
+}
+
+fn is_connection_error(page: &str) -> bool {
+    let outside_tags = page.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
+    let text = outside_tags.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
+    INVALID_CONNECTION.iter().any(|start| text.starts_with(start))
 }
 
 /// The path of a client's address, with its query.

@@ -220,12 +220,24 @@ fn retry_after_extends_the_backoff() {
 }
 
 #[test]
+fn a_response_with_retry_after_rejects_no_record() {
+    for status in [400, 409, 413, 422] {
+        let retry_after = Some(std::time::Duration::from_secs(3));
+        let response = ottla_http::FullResponse { status, retry_after, body: Vec::new() };
+        let error = super::sink::success("the server", Ok(response), &[status]).unwrap_err();
+        assert_eq!((error.is_retriable(), error.retry_after), (true, retry_after), "{status}");
+    }
+}
+
+#[test]
 fn plain_http_to_a_tls_port_rejects_no_record() {
     use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator};
     for (body, class) in [
         ("<html><head><title>400 The plain HTTP request was sent to HTTPS port</title>", NeedsOperator),
         ("Client sent an HTTP request to an HTTPS server.", NeedsOperator),
+        ("Bad Request\r\nThis combination of host and port requires TLS.\r\n", NeedsOperator),
         ("<html>the amount is missing", InvalidRecord),
+        (r#"invalid note: "Client sent an HTTP request to an HTTPS server.""#, InvalidRecord),
     ] {
         let response = ottla_http::FullResponse { status: 400, retry_after: None, body: body.into() };
         assert_eq!(super::sink::success("the server", Ok(response), &[400]).unwrap_err().class, class, "{body}");
