@@ -75,7 +75,7 @@ async fn keeps_the_values_of_window_functions(target: &Target<'_>) {
     // The suffix is invalid for a subquery.
     let extended = [&properties[..], &[("query.suffix", ", events.id LIMIT 5")]].concat();
     let error = poll(&mut *source(&JdbcSource, &extended, None)).await.unwrap_err();
-    assert!(!error.allows_restart() && error.message.contains("window functions must run as a subquery"), "{error}");
+    assert!(error.message.contains("window functions must run as a subquery"), "{error}");
 }
 
 async fn reads_rows_before_zero(target: &Target<'_>, timestamp: &str) {

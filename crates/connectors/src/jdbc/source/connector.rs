@@ -13,6 +13,7 @@ use super::super::properties::{Access, CATALOG_PATTERN, SCHEMA_PATTERN, TABLE_PO
 use super::super::table::TableName;
 use super::super::value::Cell;
 use super::choice::Choice;
+use super::restartable;
 use super::settings::query;
 use crate::selection::try_filter;
 
@@ -43,7 +44,7 @@ impl JdbcTables {
     async fn tables(&self) -> Result<Vec<TableName>, DataError> {
         let choice = Choice::new(&self.config)?;
         let types: Vec<String> = self.config.list(&TABLE_TYPES)?.iter().map(|kind| kind.to_ascii_uppercase()).collect();
-        let mut tables = self.all(&self.config.string(&SCHEMA_PATTERN)?, &types).await?;
+        let mut tables = self.all(&self.config.string(&SCHEMA_PATTERN)?, &types).await.map_err(restartable)?;
         tables = try_filter(tables, |table| choice.has(table))?;
         let mut topics: BTreeMap<&str, &TableName> = BTreeMap::new();
         for table in &tables {

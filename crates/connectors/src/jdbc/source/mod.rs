@@ -93,6 +93,11 @@ impl SourceTask for JdbcSourceTask {
     }
 }
 
+/// Lets a task restart after an error of the server, so that it continues when a table or a privilege is restored.
+fn restartable(error: DataError) -> DataError {
+    if error.allows_restart() { error } else { DataError::new(error.message) }
+}
+
 fn unanswered(reader: &Reader) -> String {
     format!("the query for topic {} has not returned; it may be slow, or waiting for a lock", reader.topic)
 }
@@ -268,7 +273,7 @@ async fn query(
             Some(database) => database,
             None => {
                 (is_new_connection, reader.pending) = (true, None);
-                database.insert(settings.access.connect().await?)
+                database.insert(settings.access.connect().await.map_err(restartable)?)
             }
         };
         reader.query(database, &settings, &*offsets).await

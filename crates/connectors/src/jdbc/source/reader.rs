@@ -18,6 +18,7 @@ use super::super::value::{Cell, DAY_US};
 use super::fields::{Fields, whole_number};
 use super::position::{self, Position};
 use super::query::{self, Form};
+use super::restartable;
 use super::settings::Settings;
 use super::writers::READ_ONLY;
 use crate::renamed::{self, Renamed, Stored};
@@ -102,7 +103,7 @@ impl Reader {
         let position = match self.position {
             Some(position) => position,
             None => {
-                self.inspect(database, sql, settings).await?;
+                self.inspect(database, sql, settings).await.map_err(restartable)?;
                 let position = self.stored(database, settings, offsets).await?;
                 *self.position.insert(position)
             }
@@ -113,7 +114,7 @@ impl Reader {
                 let may_write = query::modifies(&whole, sql.dialect)
                     || !query::table_functions(&whole, sql.dialect).is_empty();
                 let mark = if may_write { "" } else { READ_ONLY };
-                Some(database.select(&format!("{mark}{whole}"), Vec::new()).await?)
+                Some(database.select(&format!("{mark}{whole}"), Vec::new()).await.map_err(restartable)?)
             }
             false => self.new_rows(database, settings, position).await?,
         };
@@ -160,7 +161,7 @@ impl Reader {
                     .to_owned(),
             );
         }
-        Err(DataError::needs_operator(format!("the query for topic {} failed: {}", self.topic, causes.join("; "))))
+        Err(DataError::new(format!("the query for topic {} failed: {}", self.topic, causes.join("; "))))
     }
 
     /// Fails unless a row is after the position, and not before the `previous` row of its result.
