@@ -333,11 +333,6 @@ pub(crate) const CAPTURE_DOUBLE: Warning = Warning {
     message: "rounded a decimal to a double",
     remedy: "set decimal.handling.mode to precise or string",
 };
-pub(crate) const MONGODB_FLOAT: Warning = Warning {
-    code: "value_rounded",
-    message: "rounded a number to the floating-point type of its field",
-    remedy: "use a wider type in the output schema",
-};
 pub(crate) const REDIS_TYPE: Warning = Warning {
     code: "value_replaced_with_null",
     message: "the records of keys with this type lack the value",

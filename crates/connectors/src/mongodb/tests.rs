@@ -16,6 +16,7 @@ use server::MongoDb;
 
 mod connections;
 mod gaps;
+mod rejections;
 #[allow(dead_code, reason = "the tests with a worker use the rest")]
 #[path = "../../tests/systems/mongodb.rs"]
 mod server;

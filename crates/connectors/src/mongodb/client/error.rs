@@ -27,14 +27,6 @@ const RETRIABLE: [i64; 21] = [
     13_436,
 ];
 
-/// Errors of a write that its document causes: an invalid value, type, path or name, a missing shard key, a changed
-/// immutable field, a failed validation, a duplicate key, a value that an index cannot store, and excessive size.
-const INVALID_DOCUMENT: [i64; 28] = [
-    2, 9, 14, 15, 22, 28, 40, 52, 53, 54, 55, 56, 57, 61, 66, 116, 121, 171, 10_334, 11_000, 16_746, 16_755, 16_766,
-    17_261, 17_262, 17_280, 17_419, 17_420,
-];
-const SHARD_KEY_NOT_FOUND: i64 = 61;
-
 impl MongoError {
     pub(in crate::mongodb) fn retriable(cause: impl Display) -> Self {
         DataError::retriable(cause).into()
@@ -46,18 +38,6 @@ impl MongoError {
 
     pub(in crate::mongodb) fn is_retriable(&self) -> bool {
         self.cause.is_retriable()
-    }
-
-    /// Classifies an element of `writeErrors`.
-    pub(in crate::mongodb) fn of_write(error: &Document, is_insert: bool) -> DataError {
-        let Self { cause, code, .. } = Self::told(error);
-        // The connector's configuration determines whether the filter of an update or delete has the shard key.
-        let is_of_filter = code == SHARD_KEY_NOT_FOUND && !is_insert && !cause.message.contains("cannot contain array");
-        if INVALID_DOCUMENT.contains(&code) && !is_of_filter && !cause.is_retriable() {
-            DataError::invalid_record(cause)
-        } else {
-            cause
-        }
     }
 
     /// Classifies an error of the driver. `causes` has the connection errors that the driver does not see.
@@ -124,42 +104,9 @@ impl From<BsonError> for MongoError {
     }
 }
 
+/// A task restarts after a refused command, so it continues when a privilege, a password or a collection is restored.
 impl From<MongoError> for DataError {
     fn from(error: MongoError) -> Self {
-        error.cause
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator, Retriable};
-
-    use super::*;
-
-    #[test]
-    fn a_filter_without_the_shard_key_rejects_no_record() {
-        for (message, is_insert, class) in [
-            ("could not extract exact shard key", false, NeedsOperator),
-            ("document does not contain shard key", true, InvalidRecord),
-            ("Shard key cannot contain array values", false, InvalidRecord),
-        ] {
-            let error = Document::default().with("code", 61).with("errmsg", message);
-            assert_eq!(MongoError::of_write(&error, is_insert).class, class, "{message}");
-        }
-    }
-
-    #[test]
-    fn only_a_write_error_about_the_document_rejects_it() {
-        for (codes, class) in [
-            (&[2, 66, 121, 11_000, 16_755, 17_261, 17_419][..], InvalidRecord),
-            (&[0, 1, 8, 13, 26, 166, 14_031, 16_500, 99_999], NeedsOperator),
-            (&[91, 189, 10_107], Retriable),
-        ] {
-            for code in codes {
-                let error = Document::default().with("code", *code);
-                assert_eq!(MongoError::of_write(&error, false).class, class, "{code}");
-                assert!(!MongoError::told(&error).cause.is_invalid_record(), "{code}");
-            }
-        }
+        if error.is_retriable() { error.cause } else { Self::new(error.cause.message) }
     }
 }

@@ -1,9 +1,12 @@
 //! [`write()`]: documents of one collection, in commands that servers take.
 
+use std::collections::BTreeMap;
+
 use mongodb::bson::raw::CStr;
 use mongodb::bson::{RawArrayBuf, RawDocumentBuf, cstr};
 use ottla_connect_api::DataError;
 
+use super::blame::Blame;
 use super::model::Model;
 use super::namespace::Namespace;
 use crate::mongodb::bson::{Bson, BsonError, Document};
@@ -21,6 +24,15 @@ struct Head {
     record: u64,
     command: &'static str,
     field: &'static CStr,
+}
+
+/// A statement that the server has refused.
+#[derive(Debug)]
+struct Refusal {
+    head: Head,
+    /// How many documents the same command must write to show that the record is at fault.
+    accepted: usize,
+    cause: MongoError,
 }
 
 /// Makes the part of a command that writes a document.
@@ -53,7 +65,7 @@ fn statement(record: u64, model: Model, limits: Limits) -> Result<(Head, RawDocu
 /// others are written.
 ///
 /// # Errors
-/// When no server writes them in time.
+/// When no server writes them in time, or the collection may be the cause of a refusal.
 pub(super) async fn write(
     client: &mut Client,
     namespace: &Namespace,
@@ -72,23 +84,32 @@ pub(super) async fn write(
         }
     }
     let (mut heads, mut bodies) = (heads.as_slice(), bodies.as_slice());
+    let (mut refusals, mut accepted) = (Vec::new(), BTreeMap::<&str, usize>::new());
     while let Some(first) = heads.first() {
         let count = fitting(heads, bodies, limits);
         let command = Document::default().with(first.command, namespace.collection.as_str());
         let mut command = command.with("ordered", is_ordered).to_raw(0)?;
         command.append(first.field, bodies.iter().take(count).collect::<RawArrayBuf>());
         let answer = client.write(&namespace.database, command).await?;
-        let earlier = refused.len();
-        let last = note(&answer, heads, &mut refused)?;
+        let earlier = refusals.len();
+        let last = note(&answer, heads, &mut refusals)?;
         // An ordered command ends with the first document that is refused.
         let done = last.filter(|_| is_ordered).map_or(count, |place| place + 1);
         // `n` counts the matched and upserted documents.
         let matched = answer.get("n").and_then(Bson::as_i64).and_then(|count| usize::try_from(count).ok());
-        let unmatched = matched.map_or(0, |matched| done.saturating_sub(refused.len() - earlier + matched));
+        *accepted.entry(first.command).or_default() += matched.unwrap_or_default();
+        let unmatched = matched.map_or(0, |matched| done.saturating_sub(refusals.len() - earlier + matched));
         if first.command == "update" && unmatched > 0 && client.is_acknowledged() {
             warnings::UPDATE_UNMATCHED.report_many(&namespace.to_string(), unmatched as u64);
         }
         (heads, bodies) = (heads.get(done..).unwrap_or_default(), bodies.get(done..).unwrap_or_default());
+    }
+    for Refusal { head, accepted: needed, cause } in refusals {
+        if accepted.get(head.command).is_none_or(|count| *count < needed) {
+            let context = format!("collection {namespace} may reject all records, so none is skipped");
+            return Err(DataError::from(cause).context(context));
+        }
+        refused.push((head.record, cause.into()));
     }
     Ok(refused)
 }
@@ -105,16 +126,17 @@ fn fitting(heads: &[Head], bodies: &[RawDocumentBuf], limits: Limits) -> usize {
 }
 
 /// Notes the statements that an answer refuses. Returns the place of the last one.
-fn note(answer: &Document, heads: &[Head], refused: &mut Vec<(u64, DataError)>) -> Result<Option<usize>, DataError> {
+fn note(answer: &Document, heads: &[Head], refusals: &mut Vec<Refusal>) -> Result<Option<usize>, DataError> {
     let mut last = None;
     for error in answer.get("writeErrors").and_then(Bson::as_array).unwrap_or_default() {
         let error = error.as_document().cloned().unwrap_or_default();
-        let failure = MongoError::of_write(&error, heads.first().is_some_and(|head| head.command == "insert"));
+        let cause = MongoError::told(&error);
         last = error.get("index").and_then(Bson::as_i64).and_then(|place| usize::try_from(place).ok());
-        let head = last.and_then(|place| heads.get(place)).filter(|_| failure.is_invalid_record());
-        match head {
-            Some(head) => refused.push((head.record, failure)),
-            None => return Err(failure),
+        match (last.and_then(|place| heads.get(place)), Blame::of(&error)) {
+            (Some(&head), Blame::Record { accepted }) if !cause.is_retriable() => {
+                refusals.push(Refusal { head, accepted, cause });
+            }
+            _ => return Err(cause.into()),
         }
     }
     Ok(last)

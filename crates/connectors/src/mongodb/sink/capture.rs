@@ -2,7 +2,7 @@
 
 use ottla_connect_api::DataError;
 
-use super::document::{SinkDocument, remove_nulls};
+use super::document::{SinkDocument, is_unavailable, remove_nulls};
 use super::id::ID;
 use super::model::{Model, by_id, filter};
 use crate::mongodb::bson::{Bson, Document};
@@ -25,11 +25,11 @@ pub(super) enum Capture {
 
 impl Capture {
     /// What a record changes; `None` if it changes no document.
-    pub(super) fn model(self, record: &mut SinkDocument, without_nulls: bool) -> Result<Option<Model>, DataError> {
+    pub(super) fn model(self, record: &mut SinkDocument, without_nulls: bool, is_superseded: bool) -> Result<Option<Model>, DataError> {
         let model = match self {
             Self::ChangeStream => change(record)?,
             Self::Debezium | Self::DebeziumOplog => document_change(record, self == Self::DebeziumOplog)?,
-            Self::DebeziumTables => row_change(record)?,
+            Self::DebeziumTables => row_change(record, is_superseded)?,
         };
         Ok(if without_nulls { model.and_then(filled) } else { model })
     }
@@ -59,6 +59,13 @@ fn lacks(name: &str) -> DataError {
     DataError::new(format!("the record is not a valid change event: {name} is missing or has the wrong type"))
 }
 
+/// The error for an event that removes all documents. A collection can also have those of other topics and partitions.
+fn removes_all(event: &str) -> DataError {
+    DataError::needs_operator(format!(
+        "a {event} event cannot be applied: apply it to the target yourself, and advance the connector's offset past it"
+    ))
+}
+
 fn part<'d>(document: &'d Document, name: &str) -> Result<&'d Document, DataError> {
     document.get(name).and_then(Bson::as_document).ok_or_else(|| lacks(name))
 }
@@ -78,7 +85,8 @@ fn change(record: &mut SinkDocument) -> Result<Option<Model>, DataError> {
         },
         "update" => Model::Update { filter: key()?, update: described(event)?, upserts: false },
         "delete" => Model::Delete(key()?),
-        // Collections and databases change here.
+        "drop" | "dropdatabase" | "rename" => return Err(removes_all(kind)),
+        // Other events change no document.
         _ => return Ok(None),
     }))
 }
@@ -133,8 +141,9 @@ fn operation(event: &Document) -> Result<Option<char>, DataError> {
         Some("c" | "r") => Ok(Some('c')),
         Some("u") => Ok(Some('u')),
         Some("d") => Ok(Some('d')),
-        // Truncated tables, messages and heartbeats change no row.
-        Some("t" | "m") => Ok(None),
+        Some("t") => Err(removes_all("truncate")),
+        // A logical decoding message changes no row.
+        Some("m") => Ok(None),
         None if event.has("ddl") => Ok(None),
         _ => Err(lacks("op")),
     }
@@ -167,7 +176,7 @@ fn document_change(record: &mut SinkDocument, is_old: bool) -> Result<Option<Mod
 }
 
 /// An event of a row. The key of the row is the `_id` of its document.
-fn row_change(record: &mut SinkDocument) -> Result<Option<Model>, DataError> {
+fn row_change(record: &mut SinkDocument, is_superseded: bool) -> Result<Option<Model>, DataError> {
     let key = record.key()?.cloned().unwrap_or_default();
     let Some(event) = record.value()?.filter(|event| !event.is_empty()) else { return Ok(None) };
     let Some(operation) = operation(event)? else { return Ok(None) };
@@ -184,6 +193,21 @@ fn row_change(record: &mut SinkDocument) -> Result<Option<Model>, DataError> {
         return Ok(Some(Model::Delete(found)));
     }
     let row = part(event, "after")?;
+    if let Some((column, _)) = row.0.iter().find(|(name, value)| is_unavailable(value) && !key.has(name)) {
+        let known = row.0.iter().filter(|(name, value)| !is_unavailable(value) && !key.has(name));
+        let known = Document(known.cloned().collect());
+        // An update reads a name with a dot as a path.
+        if operation == 'u' && !known.0.iter().any(|(name, _)| name.contains('.')) {
+            let update = Document::default().with("$set", known);
+            return Ok(Some(Model::Update { filter: found, update, upserts: false }));
+        }
+        if !is_superseded {
+            return Err(DataError::new(format!(
+                "the source could not read the value of column {column}; set REPLICA IDENTITY FULL on the source \
+                 table, and take a new snapshot"
+            )));
+        }
+    }
     let mut document = Document::default();
     if !key.is_empty() {
         document.set(ID, key.clone());

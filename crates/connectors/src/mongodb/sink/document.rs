@@ -4,6 +4,7 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::data::{DAY_MS, Data, Decimal, Logical, Schema, Type, Value, java_text};
 
 use crate::mongodb::bson::{Binary, Bson, Document, decimal};
+use crate::unavailable::{PLACEHOLDER, is_placeholder};
 
 /// Key and value of a record as documents. A key that is no document is an error only where it is needed.
 #[derive(Debug, Clone)]
@@ -84,7 +85,7 @@ fn document(data: Data) -> Result<Document, DataError> {
 fn bson(schema: Option<&Schema>, value: Value) -> Result<Bson, DataError> {
     let logical = schema.and_then(Schema::logical);
     Ok(match (value, logical) {
-        (Value::Null, _) => match schema.and_then(|schema| schema.default.clone()) {
+        (Value::Null, _) => match schema.filter(|schema| !schema.is_optional).and_then(|schema| schema.default.clone()) {
             Some(default) if default != Value::Null => bson(schema, default)?,
             _ => Bson::Null,
         },
@@ -135,6 +136,27 @@ fn bson(schema: Option<&Schema>, value: Value) -> Result<Bson, DataError> {
             Bson::Document(Document(fields.iter().zip(values).map(field).collect::<Result<_, _>>()?))
         }
     })
+}
+
+/// Whether a field has the placeholder for a value that the source could not read.
+pub(super) fn is_unavailable(field: &Bson) -> bool {
+    /// Copies only values with the size of a placeholder.
+    fn value(bson: &Bson) -> Option<Value> {
+        let length = PLACEHOLDER.len();
+        Some(match bson {
+            Bson::String(text) if (length..3 * length).contains(&text.len()) => Value::String(text.clone()),
+            Bson::Binary(binary) if binary.bytes.len() == length => Value::Bytes(binary.bytes.clone().into()),
+            Bson::Array(elements) if [1, length].contains(&elements.len()) => {
+                Value::Array(elements.iter().map(value).collect::<Option<_>>()?)
+            }
+            Bson::Document(Document(fields)) if let [(name, inner)] = &fields[..] => {
+                let inner = value(inner)?;
+                Value::Map(vec![(Value::String(name.clone()), inner)])
+            }
+            other => Value::Int64(other.as_i64()?),
+        })
+    }
+    value(field).is_some_and(|value| is_placeholder(&value))
 }
 
 /// Removes the fields that are null, also within documents and arrays of documents.

@@ -6,6 +6,7 @@
 //!   dead letter queue, or the end of the task <───────┘
 //! ```
 
+mod blame;
 mod bulk;
 mod capture;
 mod document;
@@ -29,12 +30,12 @@ use std::time::Duration;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, ErrorClass, Work};
 use ottla_env::time;
 
 use super::client::{Access, Client};
 use super::properties::Tolerance;
-use crate::warnings;
+use crate::{unavailable, warnings};
 use bulk::write;
 use document::SinkDocument;
 use id::Place;
@@ -95,7 +96,7 @@ impl MongoSinkTask {
     /// Fails, skips a record, or lets the worker decide.
     fn refuse(&mut self, settings: &Settings, number: u64, cause: DataError) -> Result<(), DataError> {
         match settings.tolerance {
-            Tolerance::None => return Err(cause),
+            Tolerance::None => return Err(DataError::invalid_record(cause)),
             Tolerance::All => {
                 tracing::warn!(%cause, "skipped a record");
                 warnings::RECORD_SKIPPED.report("");
@@ -116,9 +117,10 @@ impl MongoSinkTask {
         }
         let mut groups: Vec<Group> = Vec::new();
         let mut places = HashMap::new();
+        let mut outcome = Ok(());
         for (number, record) in (0..).zip(records) {
             let settings = self.settings(&record.record.topic)?;
-            let topic = record.record.topic.clone();
+            let (topic, partition, offset) = (record.record.topic.clone(), record.partition, record.offset);
             match model(&settings, record) {
                 Ok(None) => {}
                 Ok(Some((namespace, model))) => {
@@ -131,13 +133,18 @@ impl MongoSinkTask {
                         group.models.push((number, model));
                     }
                 }
+                // The earlier records are still written.
+                Err(cause) if cause.class == ErrorClass::NeedsOperator => {
+                    outcome = Err(cause.context(format_args!("offset {offset} of {topic}-{partition}")));
+                    break;
+                }
                 Err(cause) => self.refuse(&settings, number, cause)?,
             }
         }
         for group in groups {
             self.write(group).await?;
         }
-        Ok(())
+        outcome
     }
 
     async fn write(&mut self, Group { settings, namespace, mut models }: Group) -> Result<(), DataError> {
@@ -164,11 +171,15 @@ impl MongoSinkTask {
 /// What a record does, and where. `None` if it changes nothing.
 fn model(settings: &Settings, record: SinkRecord) -> Result<Option<(Namespace, Model)>, DataError> {
     let SinkRecord { record, partition, offset } = record;
+    let is_superseded = record.headers.iter().any(|(name, _)| name == unavailable::SUPERSEDED_HEADER);
+    if settings.capture.is_none() && !settings.strategy.updates() {
+        unavailable::check(&record)?;
+    }
     let place = Place { topic: record.topic, partition, offset };
     let mut document = SinkDocument::new(record.key, record.value);
     let namespace = settings.mapper.namespace(&mut document)?;
     if let Some(capture) = settings.capture {
-        let model = capture.model(&mut document, settings.captures_without_nulls)?;
+        let model = capture.model(&mut document, settings.captures_without_nulls, is_superseded)?;
         return Ok(model.map(|model| (namespace, model)));
     }
     for step in &settings.steps {
@@ -181,8 +192,8 @@ fn model(settings: &Settings, record: SinkRecord) -> Result<Option<(Namespace, M
     } else {
         match settings.deletion {
             None => {
-                let cause = "the record has no value: set delete.on.null.values=true to delete its document, or \
-                             discard it with the Filter transformation and the RecordIsTombstone predicate";
+                let cause = "the record has no value: to delete its document, use a document.id.strategy that reads \
+                             the key and remove delete.on.null.values=false; or discard it with the Filter transformation and the RecordIsTombstone predicate";
                 return Err(DataError::new(cause));
             }
             Some(Deletion::ById) => Model::Delete(by_id(settings.id.of(&mut document, &place)?)?),

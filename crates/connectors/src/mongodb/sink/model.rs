@@ -6,7 +6,7 @@
 use ottla_connect_api::DataError;
 use ottla_env::time;
 
-use super::document::SinkDocument;
+use super::document::{SinkDocument, is_unavailable};
 use super::id::{ID, Id, Place};
 use crate::mongodb::bson::{Bson, Document};
 
@@ -93,8 +93,16 @@ impl Model {
 }
 
 impl Strategy {
+    /// Whether fields that a record lacks remain unchanged.
+    pub(super) fn updates(self) -> bool {
+        matches!(self, Self::UpdateOneDefault | Self::UpdateOneTimestamps | Self::UpdateOneBusinessKeyTimestamp)
+    }
+
     /// What a record does.
     pub(super) fn model(self, id: &Id, document: &mut SinkDocument, place: &Place) -> Result<Model, DataError> {
+        if self.updates() {
+            document.needed_value()?.0.retain(|(_, value)| !is_unavailable(value));
+        }
         Ok(match self {
             Self::InsertOneDefault => Model::Insert(document.needed_value()?.clone()),
             Self::ReplaceOneDefault => {

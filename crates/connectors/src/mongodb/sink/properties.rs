@@ -42,10 +42,10 @@ pub(super) const MAPPER_FAILS: ConfigKey = key(
 pub(super) const DELETES: ConfigKey = key(
     "delete.on.null.values",
     Boolean,
-    Some("false"),
+    Some("true"),
     Any,
     Medium,
-    "Whether a tombstone deletes the document with its key. Otherwise it is rejected.",
+    "Whether a tombstone deletes the document with its key, if document.id.strategy reads the key. Otherwise it is rejected.",
 );
 pub(super) const STRATEGY: ConfigKey = key(
     "writemodel.strategy",

@@ -168,11 +168,18 @@ fn strategy(config: &Config, key: &ConfigKey, has_series: bool) -> Result<Strate
     })
 }
 
-fn deletion(config: &Config, id: &Id) -> Result<Option<Deletion>, InvalidConfig> {
+fn deletion(config: &Config, id: &Id, writes: Strategy) -> Result<Option<Deletion>, InvalidConfig> {
     if !config.boolean(&keys::DELETES)? {
         return Ok(None);
     }
+    let is_implied = !config.0.contains_key(keys::DELETES.name);
+    // These documents have the fields of the key, and an `_id` from the server.
+    let has_business_key = matches!(writes, Strategy::ReplaceOneBusinessKey | Strategy::UpdateOneBusinessKeyTimestamp);
     match strategy(config, &keys::DELETE_STRATEGY, false)? {
+        Strategy::DeleteOneDefault if has_business_key && matches!(id, Id::Partial(Part::Key, _)) => {
+            Ok(Some(Deletion::By(Strategy::DeleteOneTombstoneBusinessKey)))
+        }
+        Strategy::DeleteOneDefault if is_implied && (has_business_key || !id.is_of_key()) => Ok(None),
         Strategy::DeleteOneDefault if id.is_of_key() => Ok(Some(Deletion::ById)),
         Strategy::DeleteOneDefault => {
             let cause = "identifying documents by record key requires document.id.strategy FullKeyStrategy, \
@@ -250,12 +257,13 @@ impl Settings {
         let number = |key: &ConfigKey| Ok::<_, InvalidConfig>(config.int(key)?.unsigned_abs());
         let (pause, every) = (number(&keys::PAUSE)?, number(&keys::PAUSE_EVERY)?);
         let capture = capture(config)?;
+        let strategy = strategy(config, &keys::STRATEGY, series.is_some())?;
         Ok(Self {
             mapper: mapper(config, topic)?,
             steps: steps(config, &id, series.as_ref())?,
-            strategy: strategy(config, &keys::STRATEGY, series.is_some())?,
+            strategy,
             // With changes, the records themselves say what is deleted.
-            deletion: if capture.is_none() { deletion(config, &id)? } else { None },
+            deletion: if capture.is_none() { deletion(config, &id, strategy)? } else { None },
             capture,
             captures_without_nulls: config.boolean(&keys::CAPTURE_WITHOUT_NULLS)?,
             batch: usize::try_from(number(&keys::BATCH_SIZE)?).unwrap_or(usize::MAX),

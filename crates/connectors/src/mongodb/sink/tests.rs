@@ -13,6 +13,7 @@ use super::settings::{Settings, of_topic};
 use crate::mongodb::Mongo;
 use crate::mongodb::bson::{Document, Style};
 use crate::testing;
+use crate::unavailable::PLACEHOLDER;
 
 const STRATEGIES: &str = "com.mongodb.kafka.connect.sink.writemodel.strategy.";
 const IDS: &str = "com.mongodb.kafka.connect.sink.processor.id.strategy.";
@@ -94,11 +95,21 @@ fn a_strategy_says_what_a_record_does() {
 fn a_record_without_a_value_deletes_a_document() {
     let deletes = |id: &str, key: &str| {
         let id = format!("{IDS}{id}");
-        done(&[("delete.on.null.values", "true"), ("document.id.strategy", &id)], key, "")
+        done(&[("document.id.strategy", &id)], key, "")
     };
     assert_eq!(deletes("FullKeyStrategy", "{k: 1}").unwrap(), r#"delete {"_id": {"$eq": {"k": 1}}}"#);
     assert_eq!(deletes("ProvidedInKeyStrategy", "{_id: 1}").unwrap(), r#"delete {"_id": 1}"#);
     assert!(done(&[], "{k: 1}", "").unwrap_err().message.contains("delete.on.null.values"));
+    let (id, business) = (format!("{IDS}PartialKeyStrategy"), format!("{STRATEGIES}ReplaceOneBusinessKeyStrategy"));
+    let partial = [
+        ("document.id.strategy", id.as_str()),
+        ("writemodel.strategy", &business),
+        ("key.projection.type", "AllowList"),
+        ("key.projection.list", "k"),
+        ("delete.on.null.values", "false"),
+    ];
+    assert_eq!(done(&partial[..4], "{k: 1, x: 2}", "").unwrap(), r#"delete {"k": 1}"#);
+    assert!(done(&partial, "{k: 1, x: 2}", "").is_err());
     assert!(done(&[], "", "").unwrap_err().message.contains("neither"));
 }
 
@@ -123,7 +134,8 @@ fn changes_of_mongodb_are_repeated() {
     assert_eq!(of("update", "fullDocument: {_id: 1}").unwrap(), r#"replace {"_id": 1} {"_id": 1}"#);
     assert_eq!(of("update", "fullDocument: null").unwrap(), "", "the document was deleted since");
     assert_eq!(of("delete", "").unwrap(), r#"delete {"_id": 1}"#);
-    assert_eq!(of("drop", "").unwrap(), "");
+    assert_eq!(of("createIndexes", "").unwrap(), "");
+    assert!(!of("drop", "").unwrap_err().allows_restart());
     let update = "updateDescription: {updatedFields: {a: 1}, removedFields: ['b'], truncatedArrays: [";
     assert_eq!(
         of("update", &format!("{update}{{field: 'c', newSize: 2}}]}}")).unwrap(),
@@ -161,6 +173,26 @@ fn changes_of_debezium_are_repeated() {
 }
 
 #[test]
+fn a_value_that_the_source_could_not_read_is_never_written() {
+    let handler = format!("{CHANGES}debezium.rdbms.postgres.PostgresHandler");
+    for placeholder in [format!("'{PLACEHOLDER}'"), format!("['{PLACEHOLDER}']")] {
+        let change = |op: &str| {
+            let event = format!("{{op: '{op}', after: {{id: 1, a: 2, long: {placeholder}}}}}");
+            done(&[("change.data.capture.handler", &handler)], "{id: 1}", &event)
+        };
+        assert_eq!(change("u").unwrap(), r#"update {"_id": {"$eq": {"id": 1}}} {"$set": {"a": 2}}"#);
+        assert!(change("c").unwrap_err().message.contains("column long"));
+        let row = format!("{{_id: 1, a: 2, long: {placeholder}}}");
+        let updated = strategy("UpdateOneDefaultStrategy", "ProvidedInValueStrategy", "", &row);
+        assert_eq!(updated.unwrap(), r#"upsert {"_id": 1} {"$set": {"a": 2}}"#);
+    }
+    let row = Value::Map(vec![(Value::String("long".to_owned()), Value::String(PLACEHOLDER.to_owned()))]);
+    let settings = Settings::new(&config(&[]), "t").unwrap();
+    let error = model(&settings, record(Data::NULL, Data { schema: None, value: row })).unwrap_err();
+    assert!(error.message.contains("column long"), "{error}");
+}
+
+#[test]
 fn structs_become_documents() {
     let field = |name: &str, schema: Schema| Field { name: name.to_owned(), schema: Arc::new(schema) };
     let fields = vec![
@@ -183,7 +215,7 @@ fn structs_become_documents() {
     let Some((_, Model::Replace { document, .. })) = made else { panic!("{made:?}") };
     let expected = concat!(
         r#"{"_id": 1, "price": {"$numberDecimal": "12.50"}, "at": {"$date": "1970-01-01T00:00:01Z"}, "#,
-        r#""tags": ["x"], "note": "none"}"#
+        r#""tags": ["x"], "note": null}"#
     );
     assert_eq!(document.to_json(Style::Relaxed), expected);
 }

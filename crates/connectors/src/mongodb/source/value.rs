@@ -5,7 +5,6 @@ use ottla_connect_api::data::{DAY_MS, Decimal, Field, Logical, Schema, Type, Val
 
 use crate::database::precision::Precision;
 use crate::mongodb::bson::{Bson, Document, Style};
-use crate::warnings;
 
 /// Makes a value of a schema.
 ///
@@ -77,10 +76,7 @@ fn number(schema: &Schema, bson: &Bson) -> Option<Value> {
             (Bson::Double(number), _) => !number.is_finite() || precision.keeps_double(*number),
             (_, whole) => precision.keeps_integer(whole?),
         };
-        if !is_exact {
-            warnings::MONGODB_FLOAT.report("");
-        }
-        float
+        float.filter(|_| is_exact)
     };
     Some(match schema.kind {
         Type::Int8 => Value::Int8(whole?.try_into().ok()?),
