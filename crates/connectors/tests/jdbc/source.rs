@@ -44,9 +44,10 @@ pub(super) async fn copies_every_type(target: &Target<'_>) {
         INSERT INTO typed (id) VALUES (2); DROP TABLE IF EXISTS copy; CREATE TABLE copy (LIKE typed INCLUDING ALL)"#,
     );
     let own = [("mode", "incrementing"), ("query", "SELECT * FROM typed")];
-    let error = poll(&mut *reader(target, &own)).await.unwrap_err();
+    let mut task = reader(target, &own);
+    let error = poll(&mut *task).await.unwrap_err();
     assert!(error.message.contains("column t: ") && error.message.contains("timestamp.granularity"), "{error}");
-    assert!(!error.allows_restart());
+    assert!(task.needs_user());
     for granularity in ["micros_long", "nanos_long", "micros_iso_datetime_string"] {
         (target.run)("TRUNCATE copy");
         let mut task = reader(target, &[own[0], own[1], ("timestamp.granularity", granularity)]);

@@ -73,6 +73,8 @@ pub(super) struct JdbcSourceTask {
     /// Since when and why topics wait for open transactions.
     waits: BTreeMap<String, (i64, String)>,
     health: Health,
+    /// Whether the last poll has failed on a value, which a restart would read again.
+    needs_user: bool,
 }
 
 impl SourceTask for JdbcSourceTask {
@@ -80,15 +82,15 @@ impl SourceTask for JdbcSourceTask {
         self.health.clone()
     }
 
+    fn needs_user(&self) -> bool {
+        self.needs_user
+    }
+
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         Box::pin(async {
-            if self.running.is_none() && !self.start().await? {
-                self.report_progress(Health::end_wait);
-                return Ok(Vec::new());
-            }
-            self.read().await?;
-            self.report_progress(Health::end_wait);
-            Ok(std::mem::take(&mut self.ready))
+            let outcome = self.next_records().await;
+            self.needs_user = outcome.as_ref().is_err_and(|error| !error.allows_restart());
+            outcome
         })
     }
 }
@@ -136,7 +138,16 @@ impl JdbcSourceTask {
             ready: Vec::new(),
             waits: BTreeMap::new(),
             health: Health::default(),
+            needs_user: false,
         })
+    }
+
+    async fn next_records(&mut self) -> Result<Vec<SourceRecord>, DataError> {
+        if self.running.is_some() || self.start().await? {
+            self.read().await?;
+        }
+        self.report_progress(Health::end_wait);
+        Ok(std::mem::take(&mut self.ready))
     }
 
     /// Runs the query that is due first. Returns false if it has no rows to read, or after a while if none is due.

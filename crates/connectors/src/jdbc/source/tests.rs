@@ -112,6 +112,46 @@ fn a_timestamp_is_passed_when_all_its_rows_are_read() {
 }
 
 #[test]
+fn a_value_is_exact_or_stops_the_task_for_good() {
+    run(async {
+        let shop = Shop::new(&[]).await;
+        for (kind, value, expected) in [
+            ("TIMESTAMP", "'1970-01-01 00:00:01.000999'", Some(1_000_999)),
+            ("TIMESTAMP", "'1970-01-01 00:00:01.000000001'", None),
+            ("DATE", "'1970-01-01 10:00'", None),
+            ("TIME", "90000000", None),
+            ("BOOLEAN", "2", None),
+        ] {
+            let (table, row) = (format!("CREATE TABLE t (v {kind})"), format!("INSERT INTO t VALUES ({value})"));
+            shop.execute(&["DROP TABLE IF EXISTS t", &table, &row]).await;
+            let mut task = shop.task(&[("mode", "bulk"), ("tables", "t"), ("timestamp.granularity", "micros_long")], &[]);
+            let read = task.poll().await.ok().map(|records| ids(&records)[0]);
+            assert_eq!((read, task.needs_user()), (expected, expected.is_none()), "{value}");
+        }
+        let mut task = shop.task(&[("mode", "incrementing"), ("tables", "missing")], &[]);
+        assert!(task.poll().await.is_err() && !task.needs_user());
+    });
+}
+
+#[test]
+fn a_row_is_not_read_while_others_can_get_its_time() {
+    run(async {
+        let shop = Shop::new(&["CREATE TABLE t (id BIGINT, at TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP)"]).await;
+        let mut task = shop.task(&[("mode", "timestamp"), ("timestamp.column.name", "at"), ("tables", "t")], &[]);
+        let mut read = Vec::new();
+        for id in 1..=3 {
+            shop.execute(&[&format!("INSERT INTO t (id) VALUES ({id})")]).await;
+            read.extend(ids(&task.poll().await.unwrap()));
+        }
+        ottla_env::polling::eventually("all rows are read", async || {
+            read.extend(ids(&task.poll().await.unwrap()));
+            read == [1, 2, 3]
+        })
+        .await;
+    });
+}
+
+#[test]
 fn a_query_has_its_own_topic_and_bulk_reads_all_again() {
     run(async {
         let shop = Shop::new(&[ORDERS, "INSERT INTO orders (state) VALUES ('a'), ('b')"]).await;
