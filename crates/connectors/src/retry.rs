@@ -12,7 +12,8 @@ use crate::database::server_error;
 /// Classifies an error response by its status, which alone is no evidence about a record.
 pub(crate) fn http_error(response: &FullResponse, cause: impl Display) -> DataError {
     // Retry-After asks for the same request again, whatever the error.
-    let is_retriable = matches!((response.status, response.retry_after), (408 | 425 | 429 | 500.., _) | (400.., Some(_)));
+    let is_retriable =
+        matches!((response.status, response.retry_after), (408 | 425 | 429 | 500.., _) | (400.., Some(_)));
     server_error(is_retriable, cause).with_retry_after(response.retry_after)
 }
 

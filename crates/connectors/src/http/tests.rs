@@ -140,7 +140,7 @@ fn a_refused_record_fails_with_its_cause() {
 fn refused_records_are_skipped_if_errors_are_tolerated() {
     let tolerance = ("errors.tolerance", "all");
     let (outcome, seen) = put("", &[200, 400], &[tolerance], &strings(["a", "b", "c"]));
-    let cause = DataError::new("the server returned status 400: the cause");
+    let cause = DataError::invalid_record("the server returned status 400: the cause");
     assert_eq!((outcome, seen.len()), (Ok(vec![Errant { place: 1, cause }]), 3));
     assert!(put("", &[500, 500], &[tolerance], &strings(["a"])).0.is_err(), "a server that is down refuses nothing");
 }

@@ -128,7 +128,12 @@ fn postgresql_loses_no_late_commit() {
                 "INSERT INTO orders VALUES (1, lastval())",
                 "BEGIN; INSERT INTO other DEFAULT VALUES; SELECT FROM orders",
             ),
-            (MODES[1], "SELECT 1", "INSERT INTO orders VALUES (1)", "\\connect -reuse-previous=on 'user=reader password=r'\nBEGIN"),
+            (
+                MODES[1],
+                "SELECT 1",
+                "INSERT INTO orders VALUES (1)",
+                "\\connect -reuse-previous=on 'user=reader password=r'\nBEGIN",
+            ),
         ] {
             first.run("DELETE FROM orders");
             unrelated.run(other);

@@ -94,7 +94,20 @@ impl Postgres {
                 .status(),
             Some(port) => command("pg_basebackup")
                 .env("PGPASSWORD", PASSWORD)
-                .args(["-D", "data", "-R", "-N", "-c", "fast", "-h", "127.0.0.1", "-U", "shop", "-p", &port.to_string()])
+                .args([
+                    "-D",
+                    "data",
+                    "-R",
+                    "-N",
+                    "-c",
+                    "fast",
+                    "-h",
+                    "127.0.0.1",
+                    "-U",
+                    "shop",
+                    "-p",
+                    &port.to_string(),
+                ])
                 .status(),
         };
         assert!(made.unwrap().success(), "the data directory is created");

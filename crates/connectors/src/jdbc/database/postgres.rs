@@ -411,7 +411,9 @@ fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, DataErro
         let found = if *base == Type::TIMESTAMPTZ { found } else { found.map(|cell| clock.read(cell)) };
         found.ok_or_else(|| {
             let name = column.map_or("", |column| column.name());
-            DataError::needs_operator(format!("cannot convert a value of column {name}; cast the column to text in query"))
+            DataError::needs_operator(format!(
+                "cannot convert a value of column {name}; cast the column to text in query"
+            ))
         })
     };
     kinds.iter().enumerate().map(cell).collect()

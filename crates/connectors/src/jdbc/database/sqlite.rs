@@ -319,7 +319,14 @@ fn column(statement: &Statement<'_>, place: usize) -> rusqlite::Result<Column> {
     };
     let declared = declared.map(|declared| declared.to_string_lossy().into_owned()).unwrap_or_default();
     let is_numbered = is_key && declared.eq_ignore_ascii_case("INTEGER");
-    Ok(Column { name, kind: kind(&declared), is_optional: !is_required && !is_numbered, is_numbered, is_key: false, is_local: false })
+    Ok(Column {
+        name,
+        kind: kind(&declared),
+        is_optional: !is_required && !is_numbered,
+        is_numbered,
+        is_key: false,
+        is_local: false,
+    })
 }
 
 /// The type of a declared one, by SQLite's rules and the names that other databases have.
@@ -386,7 +393,8 @@ fn cell(kind: &Kind, value: ValueRef<'_>) -> Option<Cell> {
         _ => text().map(str::to_owned),
     };
     // Digits beyond microseconds would be dropped.
-    let is_exact = |text: &&str| text.split_once('.').is_none_or(|(_, end)| end.trim_end_matches(['Z', ' ', '0']).len() <= 6);
+    let is_exact =
+        |text: &&str| text.split_once('.').is_none_or(|(_, end)| end.trim_end_matches(['Z', ' ', '0']).len() <= 6);
     let time = || text().filter(is_exact);
     if value == ValueRef::Null {
         return Some(Cell::Null);
@@ -483,7 +491,8 @@ mod tests {
     fn a_value_of_another_type_is_converted_or_refused() {
         let day = Some(Cell::Date(1));
         assert_eq!(cell(&Kind::Date, ValueRef::Text(b"1970-01-02")), day);
-        assert_eq!(cell(&Kind::Date, ValueRef::Integer(DAY_MS + 5)), day);
+        assert_eq!(cell(&Kind::Date, ValueRef::Integer(DAY_MS)), day);
+        assert_eq!(cell(&Kind::Date, ValueRef::Integer(DAY_MS + 5)), None);
         assert_eq!(cell(&Kind::Int64, ValueRef::Text(b"7")), Some(Cell::Whole(7)));
         assert_eq!(cell(&Kind::Int64, ValueRef::Text(b"seven")), None);
         assert_eq!(cell(&Kind::Text, ValueRef::Real(0.5)), Some(Cell::Text("0.5".to_owned())));

@@ -14,7 +14,9 @@ const AMBIGUOUS: &str = "its local time occurs twice in db.timezone; set timesta
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Granularity {
     /// Connect's logical types. Finer digits are dropped only if the property is set.
-    Millis { truncates: bool },
+    Millis {
+        truncates: bool,
+    },
     Long(Unit),
     /// The same number as a string.
     Digits(Unit),

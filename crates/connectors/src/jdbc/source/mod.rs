@@ -244,8 +244,8 @@ impl JdbcSourceTask {
                         self.health.working();
                     }
                     if self.waits.is_empty() {
- self.health.extend_wait();
-}
+                        self.health.extend_wait();
+                    }
                     let is_last = row.is_none();
                     self.ready.extend(running.take(&self.settings, row)?);
                     if !is_last {

@@ -58,7 +58,8 @@ pub(super) fn table_functions(query: &str, dialect: Dialect) -> Vec<String> {
     (0..tokens.len()).filter(precedes_table).filter_map(|index| function(index + 1)).collect()
 }
 
-/// Whether a query has a window function outside of its subqueries. It sees only the rows that the WHERE clause selects.
+/// Whether a query has a window function outside of its subqueries. It sees only the rows that the WHERE clause
+/// selects.
 pub(super) fn has_window(query: &str, dialect: Dialect) -> bool {
     let tokens = Tokens::flat(query, dialect);
     // Whether each open parenthesis begins a subquery.
@@ -101,9 +102,7 @@ pub(super) fn forms(query: &str, columns: &[&str], dialect: Dialect) -> Vec<Form
     };
     let extended = Form { prefix, is_subquery: false };
     let has_later_clause = tokens.find(from, &[&LIMITS[..], &LOCKS, &OTHER_CLAUSES].concat()).is_some();
-    if has_later_clause
-        || columns.iter().any(|column| is_alias(&tokens, from, column, dialect))
-    {
+    if has_later_clause || columns.iter().any(|column| is_alias(&tokens, from, column, dialect)) {
         vec![subquery, extended]
     } else {
         vec![extended, subquery]

@@ -111,8 +111,8 @@ impl Reader {
         let selected = match settings.mode.is_bulk() {
             true => {
                 let whole = query::whole(&self.base(sql, settings), &settings.suffix, sql.dialect);
-                let may_write = query::modifies(&whole, sql.dialect)
-                    || !query::table_functions(&whole, sql.dialect).is_empty();
+                let may_write =
+                    query::modifies(&whole, sql.dialect) || !query::table_functions(&whole, sql.dialect).is_empty();
                 let mark = if may_write { "" } else { READ_ONLY };
                 Some(database.select(&format!("{mark}{whole}"), Vec::new()).await.map_err(restartable)?)
             }

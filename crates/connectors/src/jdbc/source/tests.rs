@@ -124,7 +124,8 @@ fn a_value_is_exact_or_stops_the_task_for_good() {
         ] {
             let (table, row) = (format!("CREATE TABLE t (v {kind})"), format!("INSERT INTO t VALUES ({value})"));
             shop.execute(&["DROP TABLE IF EXISTS t", &table, &row]).await;
-            let mut task = shop.task(&[("mode", "bulk"), ("tables", "t"), ("timestamp.granularity", "micros_long")], &[]);
+            let mut task =
+                shop.task(&[("mode", "bulk"), ("tables", "t"), ("timestamp.granularity", "micros_long")], &[]);
             let read = task.poll().await.ok().map(|records| ids(&records)[0]);
             assert_eq!((read, task.needs_user()), (expected, expected.is_none()), "{value}");
         }

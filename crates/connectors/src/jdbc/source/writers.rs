@@ -1,7 +1,7 @@
 //! [`Writers`]: the transactions or statements that can still commit a row before one that is already visible.
 //!
-//! Numbers and times are drawn in increasing order. A row that precedes a visible one therefore belongs to work that had
-//! begun before that row became visible, and no such row can appear after this work has ended.
+//! Numbers and times are drawn in increasing order. A row that precedes a visible one therefore belongs to work that
+//! had begun before that row became visible, and no such row can appear after this work has ended.
 
 use std::collections::BTreeMap;
 

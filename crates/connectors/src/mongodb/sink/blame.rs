@@ -5,12 +5,10 @@ use crate::mongodb::bson::{Bson, Document};
 /// Errors about a value of the document.
 const OF_VALUE: [i64; 32] = [
     // Nesting, paths, names and `_id`.
-    15, 28, 40, 52, 53, 54, 55, 56, 57,
-    // Excessive size.
+    15, 28, 40, 52, 53, 54, 55, 56, 57, // Excessive size.
     116, 10_334, 17_419, 17_420,
     // Ordinary indexes: parallel arrays, an ambiguous path, a long key, and a value that has no collation key.
-    171, 16_746, 17_280, 201,
-    // `2d` and `2dsphere` indexes.
+    171, 16_746, 17_280, 201, // `2d` and `2dsphere` indexes.
     13_026, 13_027, 13_067, 13_068, 16_433, 16_804, 16_754, 16_755, 16_756, 183_934, 183_493,
     // Hashed and text indexes.
     16_766, 16_675, 17_261, 17_262,
@@ -54,7 +52,8 @@ fn shows_value(details: &Bson) -> bool {
     match details {
         // The validator's own text can have any name.
         Bson::Document(fields) => fields.0.iter().any(|(name, value)| {
-            SHOWN.contains(&name.as_str()) || !["specifiedAs", "failingDocumentId"].contains(&name.as_str()) && shows_value(value)
+            SHOWN.contains(&name.as_str())
+                || !["specifiedAs", "failingDocumentId"].contains(&name.as_str()) && shows_value(value)
         }),
         Bson::Array(elements) => elements.iter().any(shows_value),
         _ => false,

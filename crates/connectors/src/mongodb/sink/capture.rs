@@ -25,7 +25,12 @@ pub(super) enum Capture {
 
 impl Capture {
     /// What a record changes; `None` if it changes no document.
-    pub(super) fn model(self, record: &mut SinkDocument, without_nulls: bool, is_superseded: bool) -> Result<Option<Model>, DataError> {
+    pub(super) fn model(
+        self,
+        record: &mut SinkDocument,
+        without_nulls: bool,
+        is_superseded: bool,
+    ) -> Result<Option<Model>, DataError> {
         let model = match self {
             Self::ChangeStream => change(record)?,
             Self::Debezium | Self::DebeziumOplog => document_change(record, self == Self::DebeziumOplog)?,

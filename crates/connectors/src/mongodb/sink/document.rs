@@ -85,7 +85,8 @@ fn document(data: Data) -> Result<Document, DataError> {
 fn bson(schema: Option<&Schema>, value: Value) -> Result<Bson, DataError> {
     let logical = schema.and_then(Schema::logical);
     Ok(match (value, logical) {
-        (Value::Null, _) => match schema.filter(|schema| !schema.is_optional).and_then(|schema| schema.default.clone()) {
+        (Value::Null, _) => match schema.filter(|schema| !schema.is_optional).and_then(|schema| schema.default.clone())
+        {
             Some(default) if default != Value::Null => bson(schema, default)?,
             _ => Bson::Null,
         },

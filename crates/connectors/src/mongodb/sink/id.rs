@@ -51,7 +51,10 @@ pub(super) enum Id {
 impl Id {
     /// Whether documents are found by this id again when only the key of their record is known.
     pub(super) fn is_of_key(&self) -> bool {
-        matches!(self, Self::FullKey | Self::Partial(Part::Key, _) | Self::Provided(Part::Key) | Self::ProvidedUuid(Part::Key))
+        matches!(
+            self,
+            Self::FullKey | Self::Partial(Part::Key, _) | Self::Provided(Part::Key) | Self::ProvidedUuid(Part::Key)
+        )
     }
 
     /// Whether the id has some fields of a part.

@@ -14,7 +14,11 @@ fn a_value_that_an_index_cannot_store_rejects_its_record() {
         for (name, key, values) in [
             ("flat", "{a: '2d'}", &["{a: [500, 2]}", "{a: [1]}", "{a: ['1', '2']}", "{a: [1, '2']}"][..]),
             ("sphere", "{a: '2dsphere'}", &["{a: [500, 2]}", "{a: 'x'}"]),
-            ("words", "{p: 1, a: 'text'}", &["{a: 'x', language: 'zz'}", "{a: 'x', language: 1}", "{p: [1, 2], a: 'x'}"]),
+            (
+                "words",
+                "{p: 1, a: 'text'}",
+                &["{a: 'x', language: 'zz'}", "{a: 'x', language: 1}", "{p: [1, 2], a: 'x'}"],
+            ),
             ("hashed", "{a: 'hashed'}", &["{a: [1]}"]),
             ("pair", "{'a.0': 1, b: 1}", &["{a: [{'0': 1}]}", "{a: [[1]], b: [1]}"]),
         ] {

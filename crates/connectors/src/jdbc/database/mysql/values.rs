@@ -135,9 +135,11 @@ impl Reading {
     /// The values of a row, whose columns have these names and types.
     pub(super) fn cells(&self, row: Vec<Value>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, DataError> {
         let cells = row.into_iter().zip(columns).map(|(value, (name, kind))| {
-            self.cell(kind, value)
-                .map(|cell| self.clock.read(cell))
-                .ok_or_else(|| DataError::needs_operator(format!("cannot convert a value of column {name}; cast the column to text in query")))
+            self.cell(kind, value).map(|cell| self.clock.read(cell)).ok_or_else(|| {
+                DataError::needs_operator(format!(
+                    "cannot convert a value of column {name}; cast the column to text in query"
+                ))
+            })
         });
         cells.collect()
     }
