@@ -11,9 +11,8 @@ use crate::database::server_error;
 
 /// Classifies an error response by its status, which alone is no evidence about a record.
 pub(crate) fn http_error(response: &FullResponse, cause: impl Display) -> DataError {
-    // Retry-After asks for the same request again, whatever the error.
-    let is_retriable =
-        matches!((response.status, response.retry_after), (408 | 425 | 429 | 500.., _) | (400.., Some(_)));
+    // RFC 9110 defines status 413 as temporary if the response has Retry-After.
+    let is_retriable = matches!((response.status, response.retry_after), (408 | 425 | 429 | 500.., _) | (413, Some(_)));
     server_error(is_retriable, cause).with_retry_after(response.retry_after)
 }
 
@@ -58,7 +57,7 @@ mod tests {
     #[test]
     fn retry_after_is_obeyed_and_reported_even_without_a_remaining_retry() {
         Runtime::new(1).unwrap().block_on(async {
-            for (status, retries) in [(429, 1), (503, 0), (301, 1)] {
+            for (status, retries) in [(429, 1), (503, 0), (403, 1)] {
                 let response = FullResponse { status, retry_after: Some(Duration::from_secs(3600)), body: Vec::new() };
                 let (health, mut backoffs) = (Health::default(), std::iter::repeat_n(Duration::ZERO, retries));
                 assert_eq!(wait(&health, http_error(&response, "busy"), &mut backoffs).now_or_never(), None);

@@ -73,12 +73,12 @@ pub(super) fn success(server: &str, response: io::Result<FullResponse>, invalid:
     }
     let shown: String = String::from_utf8_lossy(&response.body).chars().take(SHOWN).collect();
     let error = retry::http_error(&response, format!("{server} returned status {}: {shown}", response.status));
+    // Retry-After asks for the same request again, whatever the error.
+    if response.status >= 400 && response.retry_after.is_some() {
+        return Err(DataError::retriable(error).with_retry_after(response.retry_after));
+    }
     let is_of_connection = response.status == 400 && is_connection_error(&shown);
-    Err(if invalid.contains(&response.status) && !is_of_connection && !error.is_retriable() {
-        DataError::invalid_record(error)
-    } else {
-        error
-    })
+    Err(if invalid.contains(&response.status) && !is_of_connection { DataError::invalid_record(error) } else { error })
 }
 
 fn is_connection_error(page: &str) -> bool {
