@@ -76,9 +76,6 @@ INSERT INTO unique_key VALUES (1, 'x');
 CREATE TABLE full_rows (id int PRIMARY KEY, a text, b text);
 ALTER TABLE full_rows REPLICA IDENTITY FULL;
 ALTER TABLE full_rows ALTER b SET STORAGE EXTERNAL;
-CREATE TABLE long_values (id int PRIMARY KEY, small int, t text, by bytea, li text[], u uuid[], j jsonb);
-ALTER TABLE long_values ALTER t SET STORAGE EXTERNAL, ALTER by SET STORAGE EXTERNAL, ALTER li SET STORAGE EXTERNAL,
-  ALTER u SET STORAGE EXTERNAL, ALTER j SET STORAGE EXTERNAL;
 CREATE TABLE moving (id int PRIMARY KEY, a text, b int);
 INSERT INTO moving VALUES (1, 'first', 1);
 CREATE TABLE parts (id int, day date, PRIMARY KEY (id, day)) PARTITION BY RANGE (day);
@@ -101,9 +98,6 @@ INSERT INTO full_rows VALUES (1, 'a', repeat('b', 3000)), (2, 'c', 'd');
 UPDATE full_rows SET a = 'x';
 UPDATE full_rows SET id = 3 WHERE id = 2;
 DELETE FROM full_rows WHERE id = 3;
-INSERT INTO long_values VALUES (1, 1, repeat('t', 5000), decode(repeat('ff', 5000), 'hex'), array_fill('x'::text, ARRAY[2500]),
-  array_fill('9f1b2c3d-0000-4000-8000-0123456789ab'::uuid, ARRAY[300]), jsonb_build_object('a', repeat('j', 5000)));
-UPDATE long_values SET small = 2;
 INSERT INTO no_key VALUES (2, null);
 UPDATE unique_key SET a = 2;
 DELETE FROM unique_key;

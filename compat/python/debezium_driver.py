@@ -30,6 +30,8 @@ ROOT = Path(os.environ.get("OTTLA_STATE") or tempfile.mkdtemp(prefix="ottla-debe
 ROOT.chmod(0o755)
 # Each database has two connectors: one with the defaults, and one with other forms of values.
 SUFFIXES = ("", "_forms")
+# Debezium's defaults. Ottla accepts their losses only if a connector names them.
+LOSSES = {"skipped.operations": "t", "event.converting.failure.handling.mode": "warn", "include.unknown.datatypes": "false"}
 # A Java worker starts slowly on busy cores.
 PATIENCE_S = 600
 
@@ -54,6 +56,8 @@ class Worker:
             "listeners": self.url,
             "group.id": f"{self.name}-workers",
             "offset.flush.interval.ms": "1000",
+            # The default of Java workers.
+            "value.converter.replace.null.with.default": "true",
             "scheduled.rebalance.max.delay.ms": "0",
             # A Java worker ends if it does not find the broker in this time, in which it loads its plugins, too.
             "default.api.timeout.ms": str(PATIENCE_S * 1000),
@@ -80,7 +84,7 @@ class Worker:
     def create(self, database, suffix, forms):
         name = database.name + suffix
         own = database.properties(self.lane + suffix, f"{self.name}-history-{name}")
-        config = own | forms | {
+        config = own | LOSSES | database.losses | forms | {
             "name": name,
             "tasks.max": "1",
             "topic.prefix": name,

@@ -30,6 +30,8 @@ class Postgres:
     def execute(self, sql):
         run(*self.client, stdin=sql)
 
+    # Debezium omits the values of generated columns and bit arrays.
+    losses = {"interval.handling.mode": "numeric", "column.exclude.list": "public.numbers.twice,public.lists.bit3"}
     # Of the connector with other forms of values.
     forms = {
         "decimal.handling.mode": "string",
@@ -90,6 +92,7 @@ class MariaDb:
     def execute(self, sql):
         run(*self.client, "shop", stdin=sql)
 
+    losses = {"bigint.unsigned.handling.mode": "long"}
     forms = {
         "decimal.handling.mode": "string",
         "time.precision.mode": "connect",

@@ -160,6 +160,11 @@ impl Output {
         self.needs_user.store(true, Ordering::Release);
     }
 
+    /// Whether [`Self::need_user`] was called.
+    pub(crate) fn needs_user(&self) -> bool {
+        self.needs_user.load(Ordering::Acquire)
+    }
+
     /// The guard that the work asks before it uses servers which others have named.
     pub(crate) fn guard(&self) -> Option<Arc<dyn Guard>> {
         self.guard.get().cloned()

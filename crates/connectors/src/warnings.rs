@@ -136,49 +136,15 @@ pub(crate) const OVERWRITES_UNCHECKED: Warning = Warning {
 };
 
 // Sources.
-pub(crate) const CAPTURE_MICROSECONDS: Warning = Warning {
-    code: "digits_dropped",
-    message: "microseconds are dropped",
-    remedy: "set time.precision.mode=adaptive_time_microseconds",
-};
-pub(crate) const ZERO_DATE: Warning = Warning {
-    code: "zero_date_replaced",
-    message: "zero dates become null or 1970-01-01",
-    remedy: "replace the zero dates in the table",
-};
-pub(crate) const UNSIGNED_OVERFLOW: Warning = Warning {
-    code: "value_changed",
-    message: "values of 2^63 and above become negative",
-    remedy: "set bigint.unsigned.handling.mode=precise",
-};
-pub(crate) const INTERVAL: Warning = Warning {
-    code: "value_changed",
-    message: "months and days are converted to microseconds",
-    remedy: "set interval.handling.mode=string",
-};
 pub(crate) const UNAVAILABLE: Warning = Warning {
     code: "value_unavailable",
-    message: "unavailable.value.placeholder replaces unchanged values",
-    remedy: "set REPLICA IDENTITY FULL on the table, so that the log contains unchanged TOASTed values",
+    message: "cannot read an unchanged TOASTed value from its table, so the event has a placeholder",
+    remedy: "grant SELECT on the table and bypass its row security, or set REPLICA IDENTITY FULL",
 };
 pub(crate) const QUERY_COLUMN: Warning = Warning {
     code: "column_omitted",
     message: "omitted a column with an unsupported type",
     remedy: "cast the column to text with the query property",
-};
-pub(crate) const MYSQL_COLUMN: Warning =
-    Warning { remedy: "set include.unknown.datatypes=true for INET4 and INET6", ..QUERY_COLUMN };
-pub(crate) const POSTGRES_COLUMN: Warning =
-    Warning { remedy: "include.unknown.datatypes=true emits such types, except arrays, as bytes", ..QUERY_COLUMN };
-pub(crate) const NOT_CONVERTED: Warning = Warning {
-    code: "value_replaced_with_null",
-    message: "replaced a value that cannot be converted with null (event.converting.failure.handling.mode=warn)",
-    remedy: "alter the column's type, or add the column to column.exclude.list",
-};
-pub(crate) const TRUNCATE_SKIPPED: Warning = Warning {
-    code: "truncate_dropped",
-    message: "consumers keep the rows of a truncated table",
-    remedy: "set skipped.operations=none to emit truncate events",
 };
 
 // Database changes that produce no records.
@@ -191,11 +157,6 @@ pub(crate) const COLUMN_FILLED: Warning = Warning {
     code: "column_added",
     message: "existing rows produce no records for a new column",
     remedy: "take a snapshot of the table",
-};
-pub(crate) const PARTITION_DROPPED: Warning = Warning {
-    code: "deletes_missing",
-    message: "consumers keep the rows of a dropped or truncated partition",
-    remedy: "delete them from the copies",
 };
 pub(crate) const ALTER_IGNORE: Warning = Warning {
     code: "deletes_missing",
@@ -246,14 +207,9 @@ pub(crate) const STATEMENTS_IGNORED: Warning = Warning {
     message: "ignored statements that write to this table, which is not captured",
     remedy: "if their stored functions or triggers change captured tables, set binlog_format=ROW in their sessions",
 };
-pub(crate) const GENERATED_COLUMN: Warning = Warning {
-    code: "changes_not_captured",
-    message: "only snapshots contain this generated column",
-    remedy: "add it to column.exclude.list",
-};
 pub(crate) const OPERATION_UNPUBLISHED: Warning = Warning {
     code: "changes_not_captured",
-    message: "the publication omits inserts, updates or deletes",
+    message: "the publication omits inserts, updates, deletes or truncations",
     remedy: "add them to its publish option",
 };
 pub(crate) const INHERITANCE: Warning = Warning {
@@ -328,11 +284,6 @@ pub(crate) const SIGNAL_IGNORED: Warning = Warning {
 };
 
 // Values that sources change.
-pub(crate) const CAPTURE_DOUBLE: Warning = Warning {
-    code: "value_rounded",
-    message: "rounded a decimal to a double",
-    remedy: "set decimal.handling.mode to precise or string",
-};
 pub(crate) const REDIS_TYPE: Warning = Warning {
     code: "value_replaced_with_null",
     message: "the records of keys with this type lack the value",

@@ -3,7 +3,6 @@
 use ottla_connect_api::data::{Decimal, Logical, Schema, Type, Value};
 
 use super::schemas::{field, structure, with_parameter};
-use crate::database::precision::Precision;
 
 /// `decimal.handling.mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,13 +46,6 @@ impl DecimalMode {
         }
     }
 
-    /// Whether this mode changes a number. A double counts as its shortest decimal form, so 19.99 is unchanged.
-    pub(crate) fn rounds(self, text: &[u8]) -> bool {
-        self == Self::Double
-            && text.len() > f64::DIGITS as usize
-            && str::from_utf8(text).is_ok_and(|text| !Precision::Float64.keeps_text(text))
-    }
-
     /// The same for [`Self::variable_schema`]. Zeros at the end do not count.
     pub(crate) fn variable_value(self, text: &str) -> Option<Value> {
         if self != Self::Precise {
@@ -81,21 +73,6 @@ mod tests {
 
     fn bytes(bytes: &[u8]) -> Value {
         Value::Bytes(bytes.to_vec().into())
-    }
-
-    #[test]
-    fn only_a_double_with_other_digits_is_rounded() {
-        for (text, is_rounded) in [
-            ("19.99", false),
-            ("19.990000000000000000", false),
-            ("0.000000000000000000", false),
-            ("9007199254740992", false),
-            ("9007199254740993", true),
-            ("-0.12345678901234567890", true),
-        ] {
-            assert_eq!(DecimalMode::Double.rounds(text.as_bytes()), is_rounded, "{text}");
-            assert!(!DecimalMode::Precise.rounds(text.as_bytes()));
-        }
     }
 
     #[test]

@@ -1,14 +1,18 @@
-//! Warnings and remedies for values that Debezium's record format does not represent exactly.
+//! Errors and warnings for values and changes that Debezium's records do not represent exactly.
+
+use ottla_connect_api::DataError;
 
 use super::names::TableId;
 use crate::warnings;
 
-pub(super) const EXCLUDE: &str = warnings::NOT_CONVERTED.remedy;
-pub(super) const MICROSECONDS: &str = warnings::CAPTURE_MICROSECONDS.remedy;
+pub(super) const EXCLUDE: &str = "alter the column's type, or add the column to column.exclude.list";
+pub(super) const MICROSECONDS: &str = "set time.precision.mode=adaptive_time_microseconds";
+pub(super) const UNKNOWN_TYPE: &str =
+    "its type is not supported; set include.unknown.datatypes=true, or add the column to column.exclude.list";
 
-/// Reports a truncation that produces no record.
-pub(super) fn skipped_truncate(table: &TableId) {
-    warnings::TRUNCATE_SKIPPED.report_and_log(&table.to_string());
+/// The error for a column that records would omit or change. The task stays stopped after it.
+pub(super) fn lossy_column(table: &TableId, column: &str, remedy: &str) -> DataError {
+    DataError::invalid_record(format!("cannot capture column {table}.{column}: {remedy}"))
 }
 
 /// Reports a new column that the database fills in existing rows without logging them.

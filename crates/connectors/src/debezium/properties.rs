@@ -134,10 +134,10 @@ pub(crate) const TOMBSTONES: ConfigKey = key(
 pub(crate) const SKIPPED_OPERATIONS: ConfigKey = key(
     "skipped.operations",
     List,
-    Some("t"),
+    Some(""),
     OneOf(&["c", "u", "d", "t", "none"]),
-    Low,
-    "The operations to skip: c (create), u (update), d (delete), t (truncate), or none.",
+    Medium,
+    "The operations to skip: c (create), u (update), d (delete), t (truncate), or none. If this is not set, a TRUNCATE of a captured table stops the task.",
 );
 pub(crate) const SKIP_UNCHANGED: ConfigKey = key(
     "skip.messages.without.change",
@@ -211,15 +211,15 @@ pub(crate) const PLACEHOLDER: ConfigKey = key(
     Some("__debezium_unavailable_value"),
     Any,
     Medium,
-    "The placeholder for an unchanged column value that the database does not provide. Use the prefix hex: to specify bytes.",
+    "The placeholder for an unchanged column value that is neither in the log nor readable from the table. Sinks recognize only the default. Use the prefix hex: to specify bytes.",
 );
 pub(crate) const CONVERTING_FAILURE: ConfigKey = key(
     "event.converting.failure.handling.mode",
     Text,
-    Some("warn"),
+    Some("fail"),
     OneOf(&["fail", "warn", "skip"]),
     Medium,
-    "How to handle a value that cannot be converted: fail the task, or use null with or without a warning.",
+    "How to handle a value that cannot be converted: stop the task, or use null with or without a warning in the log.",
 );
 pub(crate) const MAX_RETRIES: ConfigKey = key(
     "errors.max.retries",

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SourceKey;
-use ottla_connect_api::data::{Record, Schema, Value};
+use ottla_connect_api::data::{Header, Record, Schema, Value};
 use ottla_env::time::{self, Instant};
 use tokio::sync::oneshot;
 
 use super::heartbeat::Heartbeat;
+use super::names::TableId;
 use super::settings::Common;
 use super::shape::{Change, Row, Shape};
 use super::task::{Closed, Output};
@@ -60,25 +62,28 @@ impl Records {
     }
 
     /// Passes on the records of a change of so many bytes. Only the last one has the position after it: a part of them
-    /// is not enough. `source` makes the field of that name.
+    /// is not enough. `source` makes the field of that name. `header` is added to the last record.
     pub(crate) async fn change<P: Position>(
         &mut self,
         common: &Common,
         shape: &Shape,
-        change: Change,
+        (change, header): (Change, Option<Header>),
         source: impl Fn(&P) -> Value,
         (before, after): (&P, &mut P),
         bytes: usize,
     ) -> Result<(), Closed> {
         if let Some(offset) = &self.catch_up {
             let Some(change) = shape.missed_by_snapshot(change) else { return Ok(()) };
-            for record in shape.records(common, change, time::wall_clock_ms(), || (source(after), Value::Null)) {
+            for record in with_header(
+                shape.records(common, change, time::wall_clock_ms(), || (source(after), Value::Null)),
+                header,
+            ) {
                 self.output.push_with(record, offset.clone(), bytes).await?;
             }
             return Ok(());
         }
         let fields = || (source(after), count(common, after, &shape.table));
-        let mut records = shape.records(common, change, time::wall_clock_ms(), fields);
+        let mut records = with_header(shape.records(common, change, time::wall_clock_ms(), fields), header);
         let last = records.pop();
         for record in records {
             self.push(record, before, bytes).await?;
@@ -167,6 +172,29 @@ impl Records {
         }
     }
 
+    /// The error that stops the task at the truncation of a table or of a partition. It also ends a catch-up, because
+    /// a snapshot does not delete rows.
+    pub(crate) fn truncated(&self, table: &TableId, is_partition: bool) -> DataError {
+        self.output.need_user();
+        let (cause, other) = match is_partition {
+            true => (format!("a partition of table {table} was dropped or truncated"), ""),
+            false => {
+                (format!("table {table} was truncated"), ". skipped.operations=none emits truncate events instead")
+            }
+        };
+        DataError::new(format!(
+            "{cause}, and its copies still have the rows. Let the sinks catch up, delete these rows from the copies, and \
+             set skipped.operations=t to continue{other}"
+        ))
+    }
+
+    /// Lets the worker write and commit the records before a change that stops the task. Otherwise they would follow
+    /// the remedy, for example into a copy that was just emptied.
+    pub(crate) async fn finish(&mut self, position: &impl Position) -> Result<(), Closed> {
+        self.flush(position).await?;
+        self.output.request_commit().await
+    }
+
     /// Ends when a heartbeat is due.
     pub(crate) async fn due(&self) {
         match &self.heartbeat {
@@ -182,6 +210,13 @@ impl Records {
             None => Ok(false),
         }
     }
+}
+
+fn with_header(mut records: Vec<Record>, header: Option<Header>) -> Vec<Record> {
+    if let Some(last) = records.last_mut() {
+        last.headers.extend(header);
+    }
+    records
 }
 
 /// Counts an event of a table in its transaction, and returns its field `transaction`.

@@ -22,6 +22,11 @@ impl Retries {
         common: &Common,
         output: &Output,
     ) -> Result<bool, DataError> {
+        if error.is_invalid_record() {
+            // The log keeps the value, so a restart would fail in the same way.
+            output.need_user();
+            return Err(DataError::needs_operator(error.message));
+        }
         self.0 = if got_on { 1 } else { self.0 + 1 };
         if !error.is_retriable() || common.max_retries.is_some_and(|most| self.0 > most) {
             return Err(error);

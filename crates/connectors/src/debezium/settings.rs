@@ -1,24 +1,24 @@
 //! [`Common`]: the values of the properties that all connectors share.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, JavaPatterns};
 use ottla_connect_api::data::{Data, Header, Schema, Type, Value};
-use ottla_connect_api::warnings::Warning;
 use ottla_env::random;
 use ottla_protocol::hex;
 
 use super::binary::BinaryMode;
 use super::decimal::DecimalMode;
 use super::filter::{ColumnFilter, KeyColumns, patterns};
+use super::inexact::lossy_column;
 use super::mapping::Mappings;
 use super::names::{Names, TableId};
 use super::properties as p;
 use super::shape::Operation;
 use super::signals::SignalSettings;
 use super::temporal::TimeMode;
-use crate::warnings::NOT_CONVERTED;
 
 /// What happens to a value that has no form in a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,19 +29,16 @@ pub(crate) enum OnFailure {
 }
 
 impl OnFailure {
-    /// The value of a column in place of one that has no form in a record.
-    ///
-    /// # Errors
-    /// When the task shall fail.
-    pub(crate) fn value(self, table: &TableId, column: &str, remedy: &'static str) -> Result<Value, DataError> {
+    /// Fails unless the configuration allows a substitute for a value. `logged` limits the warnings to one per column.
+    pub(crate) fn allow(self, table: &TableId, column: &str, remedy: &str, logged: &Once) -> Result<(), DataError> {
         match self {
-            Self::Fail => {
-                return Err(DataError::new(format!("cannot convert a value of column {table}.{column}: {remedy}")));
+            Self::Fail => return Err(lossy_column(table, column, remedy)),
+            Self::Warn => {
+                logged.call_once(|| tracing::warn!(%table, column, remedy, "replacing values that cannot be converted"))
             }
-            Self::Warn => Warning { remedy, ..NOT_CONVERTED }.report(&format!("{table}.{column}")),
             Self::Skip => {}
         }
-        Ok(Value::Null)
+        Ok(())
     }
 }
 
@@ -123,6 +120,18 @@ pub(crate) fn text(config: &Config, key: &ConfigKey) -> Result<Option<String>, I
     Ok(Some(config.string(key)?).filter(|text| !text.is_empty()))
 }
 
+/// Whether the configuration names a property, even with its default value. That permits the loss which the default of
+/// Debezium causes.
+pub(crate) fn is_explicit(config: &Config, key: &ConfigKey) -> bool {
+    config.0.contains_key(key.name)
+}
+
+/// Whether the configuration lets a truncation become an event.
+pub(crate) fn emits_truncates(config: &Config) -> bool {
+    let skipped = config.list(&p::SKIPPED_OPERATIONS).unwrap_or_default();
+    !skipped.is_empty() && !skipped.iter().any(|code| code.eq_ignore_ascii_case(Operation::Truncate.code()))
+}
+
 impl Common {
     /// Reads the properties. `connector` is the name of the connector in `source`.
     pub(crate) fn new(config: &Config, connector: &str) -> Result<Self, InvalidConfig> {
@@ -172,9 +181,9 @@ impl Common {
                 config.invalid(&p::PLACEHOLDER, "hex: must be followed by pairs of hexadecimal digits")
             })?,
             on_failure: match config.string(&p::CONVERTING_FAILURE)?.to_ascii_lowercase().as_str() {
-                "fail" => OnFailure::Fail,
+                "warn" => OnFailure::Warn,
                 "skip" => OnFailure::Skip,
-                _ => OnFailure::Warn,
+                _ => OnFailure::Fail,
             },
             max_retries: u32::try_from(config.int(&p::MAX_RETRIES)?).ok(),
             retry_wait: duration(config, &p::RETRY_WAIT)?,
@@ -185,7 +194,17 @@ impl Common {
 
     /// Whether events of an operation are left out.
     pub(crate) fn skips(&self, operation: Operation) -> bool {
+        self.ignores(operation) || (self.skipped.is_empty() && operation == Operation::Truncate)
+    }
+
+    /// Whether `skipped.operations` names an operation.
+    pub(crate) fn ignores(&self, operation: Operation) -> bool {
         self.skipped.iter().any(|code| code == operation.code())
+    }
+
+    /// Whether the truncation of a captured table stops the task.
+    pub(crate) fn stops_at_truncate(&self, table: &TableId) -> bool {
+        self.skipped.is_empty() && !self.signals.is_table(table)
     }
 }
 

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use ottla_connect_api::DataError;
+use ottla_connect_api::config::Config;
 use ottla_connect_api::data::{Data, Header, Record, Schema, Type, Value};
 
 use super::mapping::{Mapping, SourceType};
 use super::names::TableId;
 use super::schemas::{field, optional, structure};
-use super::settings::Common;
+use super::settings::{Common, emits_truncates};
 use super::transactions;
 use crate::selection::try_filter;
 use crate::warnings;
@@ -193,6 +194,11 @@ impl Shape {
         format!("{values:?}")
     }
 
+    /// Whether the initial snapshot reads all rows of the table.
+    pub(crate) fn is_in_snapshot(&self) -> bool {
+        self.is_in_snapshot
+    }
+
     /// The part of a change that a later initial snapshot does not reveal.
     pub(crate) fn missed_by_snapshot(&self, change: Change) -> Option<Change> {
         match change {
@@ -304,6 +310,17 @@ impl Event {
     fn is_unchanged(&self) -> bool {
         self.operation == Operation::Update && self.before == self.after
     }
+}
+
+/// Recognizes the events and tombstones of tables with a key. `None` if their topics can get truncate events, which
+/// have no key.
+pub(crate) fn row_changes(config: &Config) -> Option<fn(&Record) -> bool> {
+    // Only a table's topic has tombstones, and only its values begin with the field `before`.
+    let is_row_change: fn(&Record) -> bool = |record| {
+        let is_envelope = |schema: &Arc<Schema>| schema.fields().first().is_some_and(|field| field.name == "before");
+        record.key.value != Value::Null && record.value.schema.as_ref().is_none_or(is_envelope)
+    };
+    (!emits_truncates(config)).then_some(is_row_change)
 }
 
 /// The record that lets a compacted topic forget a deleted row.

@@ -95,8 +95,7 @@ impl Source<'_> {
             text(self.connector),
             text(self.server),
             Value::Int64(self.time_us.div_euclid(1_000)),
-            // Without a snapshot, the default counts.
-            self.snapshot.map_or(Value::Null, |marker| text(marker.name())),
+            text(self.snapshot.map_or("false", Marker::name)),
             text(self.database),
             self.sequence.map_or(Value::Null, Value::String),
             Value::Int64(self.time_us),

@@ -18,6 +18,7 @@ macro_rules! with_both {
 }
 
 mod columns;
+mod defaults;
 mod mysql;
 mod mysql_log;
 mod mysql_values;

@@ -66,14 +66,14 @@ fn a_connector_that_starts_again_goes_on_with_the_next_change() {
 
         postgres.run("ALTER TABLE orders ALTER item SET STORAGE EXTERNAL");
         postgres.run("UPDATE orders SET item = repeat('x', 3000) WHERE id = 1; UPDATE orders SET id = 3 WHERE id = 1");
-        let (three, unchanged) = (json!({ "id": 3 }), json!({ "id": 3, "item": "__debezium_unavailable_value" }));
+        let (three, unchanged) = (json!({ "id": 3 }), json!({ "id": 3, "item": "x".repeat(3_000) }));
         expected.extend([
             json!([one, "u", null, json!({ "id": 1, "item": "x".repeat(3_000) })]),
             json!([one, "d", old, null]),
             json!([one]),
             json!([three, "c", null, unchanged]),
         ]);
-        has("a long value is marked as unchanged beside a changed key", &expected).await;
+        has("a changed key keeps its TOASTed value", &expected).await;
         worker.stop().await;
     });
 }

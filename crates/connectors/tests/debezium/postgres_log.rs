@@ -13,7 +13,7 @@ use super::stream::Stream;
 use super::warnings::has_warned;
 use crate::systems::postgres::Postgres;
 
-fn with_tables(tables: &str, scenario: impl AsyncFnOnce(&Postgres, &mut Stream)) {
+pub(super) fn with_tables(tables: &str, scenario: impl AsyncFnOnce(&Postgres, &mut Stream)) {
     Runtime::new(2).unwrap().block_on(async {
         let Some(postgres) = Postgres::start().await else { return };
         postgres.run(tables);
@@ -136,7 +136,7 @@ fn changed_types_toasted_values_and_partitions_lose_nothing() {
         let read = stream.next().await;
         postgres.run("ALTER TABLE t REPLICA IDENTITY FULL; UPDATE t SET e = 'a'");
         assert_eq!(stream.next().await.value["after"], read.value["after"]);
-        postgres.run("ALTER TABLE t REPLICA IDENTITY DEFAULT; UPDATE t SET e = 'a'");
+        postgres.run("ALTER TABLE t REPLICA IDENTITY DEFAULT; UPDATE t SET e = 'a'; REVOKE SELECT ON t FROM reader");
         stream.fails(&["public.t.v", "REPLICA IDENTITY FULL"]).await;
         stream.set("column.exclude.list", "public.t.v").await;
         stream.expect("u1").await;

@@ -52,6 +52,7 @@ impl History for Stored {
 pub(super) struct Event {
     pub(super) key: Value,
     pub(super) value: Value,
+    pub(super) is_superseded: bool,
 }
 
 /// Captures the tables `t`, `t1`, `t2` and so on. The task starts when events are requested.
@@ -89,7 +90,6 @@ impl Stream {
             ("include.schema.changes", "false"),
             ("tombstones.on.delete", "false"),
             ("skipped.operations", "none"),
-            ("event.converting.failure.handling.mode", "fail"),
             ("retriable.restart.connector.wait.ms", "100"),
             ("signal.enabled.channels", "file"),
             ("signal.file", signals.as_str()),
@@ -111,6 +111,11 @@ impl Stream {
         self.config.0.insert(name.to_owned(), value.to_owned());
     }
 
+    pub(super) async fn unset(&mut self, name: &str) {
+        self.stop().await;
+        self.config.0.remove(name);
+    }
+
     /// Signals a snapshot of a table.
     pub(super) fn snapshot(&self, table: &str, kind: &str) {
         let signal = json!({ "type": "execute-snapshot", "data": { "data-collections": [table], "type": kind } });
@@ -129,11 +134,12 @@ impl Stream {
                     self.stored.offset = Some(record.source_offset);
                 }
                 if !record.record.topic.is_empty() {
+                    let is_superseded = record.record.headers.iter().any(|(name, _)| name == "__ottla.superseded");
                     let [key, mut value] = [record.record.key, record.record.value].map(|data| {
                         let bytes = converter.bytes_now(&data).unwrap().unwrap();
                         bytes.map_or(Value::Null, |bytes| serde_json::from_slice(&bytes).unwrap())
                     });
-                    events.push(Event { key, value: value["payload"].take() });
+                    events.push(Event { key, value: value["payload"].take(), is_superseded });
                 }
             }
         }
@@ -167,6 +173,16 @@ impl Stream {
         run("UPDATE t SET id = 1; ALTER TABLE t DROP extra");
         self.stores_offsets = true;
         self.expect("d1 d9 r1").await;
+    }
+
+    /// Asserts that the task emits no further event and waits for an operator, also after a restart.
+    pub(super) async fn stops(&mut self, phrases: &[&str]) {
+        for _ in 0..2 {
+            let error = self.poll(1).await.unwrap_err();
+            assert!(phrases.iter().all(|phrase| error.message.contains(phrase)), "{phrases:?}: {error}");
+            assert!(!error.allows_restart() && self.task.as_ref().unwrap().needs_user(), "{error:?}");
+            self.stop().await;
+        }
     }
 
     /// Asserts that the task fails with these phrases, also after a restart.

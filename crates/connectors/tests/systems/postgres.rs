@@ -142,10 +142,20 @@ impl Postgres {
     }
 
     pub(crate) fn run_in(&self, database: &str, statements: &str) {
+        let output = self.psql(database, statements).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Starts statements that may block.
+    pub(crate) fn run_in_background(&self, statements: &str) -> Child {
+        self.psql("postgres", statements).stdout(Stdio::null()).spawn().unwrap()
+    }
+
+    fn psql(&self, database: &str, statements: &str) -> Command {
         let mut psql = Command::new(programs().unwrap().join("psql"));
         psql.env("PGPASSWORD", PASSWORD).args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-U", "shop"]);
-        let output = psql.args(["-v", "ON_ERROR_STOP=1", "-c", statements, database]).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        psql.args(["-v", "ON_ERROR_STOP=1", "-c", statements, database]);
+        psql
     }
 
     /// A client that runs the statements of its input, and prints only their rows.

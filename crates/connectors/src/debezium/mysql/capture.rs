@@ -77,7 +77,7 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
         if settings.snapshot != SnapshotMode::InitialOnly {
             match catch_up(&server, settings, records, progress, &begun.position).await {
                 Err(CaptureError::Server(error)) if !is_retriable(&error) => missed_deletes(&error.to_string()),
-                Err(CaptureError::Data(error)) => missed_deletes(&error.message),
+                Err(CaptureError::Data(error)) if !records.output.needs_user() => missed_deletes(&error.message),
 
                 outcome => outcome?,
             }
@@ -111,6 +111,9 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
     drop(starting);
     let mut changes = Changes::new(settings, &server, records, &mut tracker, &mut progress.known, channels);
     let outcome = changes.follow(&mut log).await;
+    if matches!(outcome, Err(CaptureError::Data(_))) {
+        records.finish(&tracker.position()).await?;
+    }
     // What the output has taken is on its way.
     progress.position = Some(tracker.position());
     outcome.map_err(|error| judged(error, settings, &records.output, progress))

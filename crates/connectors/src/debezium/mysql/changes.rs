@@ -397,7 +397,9 @@ impl<'c> Changes<'c> {
             self.tracker.change(|position| position.row = number + 1);
             let mut to = self.tracker.position();
             let source = |position: &_| place.source(self.settings, &table.id, position);
-            self.records.change(&self.settings.common, &table.shape, change, source, (&from, &mut to), bytes).await?;
+            self.records
+                .change(&self.settings.common, &table.shape, (change, None), source, (&from, &mut to), bytes)
+                .await?;
             self.tracker.change(|position| position.transaction = to.transaction);
         }
         Ok(())

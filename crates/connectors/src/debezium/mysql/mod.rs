@@ -60,6 +60,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SourceTask};
+use ottla_connect_api::data::Record;
 use ottla_connect_api::{DataError, Work};
 
 use self::settings::Settings;
@@ -115,6 +116,10 @@ impl Plugin for MysqlSource {
     fn check(&self, config: &Config) -> Vec<InvalidConfig> {
         let together = config.check_together(self.properties(), |config| Settings::new(config, self.name));
         properties::check_query(config, self.name).into_iter().chain(together).collect()
+    }
+
+    fn row_changes(&self, config: &Config) -> Option<fn(&Record) -> bool> {
+        super::shape::row_changes(config)
     }
 
     fn exactly_once(&self, _: &Config) -> Option<bool> {

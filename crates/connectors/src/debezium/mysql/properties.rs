@@ -91,7 +91,7 @@ pub(super) const UNSIGNED_MODE: ConfigKey = key(
     Some("long"),
     OneOf(&["long", "precise"]),
     Medium,
-    "How BIGINT UNSIGNED is represented: as a signed 64-bit integer or as a decimal.",
+    "How BIGINT UNSIGNED is represented: as a signed 64-bit integer or as a decimal. Values of 2^63 and above stop the task if this is not set, and become negative with long.",
 );
 pub(super) const UNKNOWN_TYPES: ConfigKey = key(
     "include.unknown.datatypes",
@@ -99,7 +99,7 @@ pub(super) const UNKNOWN_TYPES: ConfigKey = key(
     Some("false"),
     Any,
     Low,
-    "Whether MariaDB's INET4 and INET6 columns are included, as strings.",
+    "Whether MariaDB's INET4 and INET6 columns are included, as strings. Such a column stops the task if this is not set, and is omitted with false.",
 );
 pub(super) const QUERY: ConfigKey = key(
     "include.query",

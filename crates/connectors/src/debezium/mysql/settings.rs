@@ -12,7 +12,7 @@ use super::super::decimal::DecimalMode;
 use super::super::filter::TableFilter;
 use super::super::names::TableId;
 use super::super::properties::TIME_MODE;
-use super::super::settings::{Common, SnapshotMode, duration, text};
+use super::super::settings::{Common, SnapshotMode, duration, is_explicit, text};
 use super::super::temporal::TimeMode;
 use super::properties as p;
 use crate::database::mysql::{Login, SslMode};
@@ -75,6 +75,10 @@ pub(super) struct Settings {
     pub(super) snapshot: SnapshotMode,
     pub(super) locking: Locking,
     pub(super) has_query: bool,
+    /// Whether a `BIGINT UNSIGNED` of 2^63 or above may become negative.
+    pub(super) wraps_unsigned: bool,
+    /// Whether records may omit the columns of unsupported types.
+    pub(super) omits_unknown: bool,
     /// Whether a change that cannot be captured fails the task.
     pub(super) fails_on_loss: bool,
     /// Whether a topic has the changes of tables.
@@ -150,6 +154,8 @@ impl Settings {
                 _ => Locking::Minimal,
             },
             fails_on_loss: word(&p::PROCESSING_FAILURE)? == "fail",
+            wraps_unsigned: is_explicit(config, &p::UNSIGNED_MODE),
+            omits_unknown: is_explicit(config, &p::UNKNOWN_TYPES) && !config.boolean(&p::UNKNOWN_TYPES)?,
             has_query: config.boolean(&p::QUERY)?,
             has_schema_changes: config.boolean(&p::SCHEMA_CHANGES)?,
             keep_alive: duration(config, &p::KEEP_ALIVE)?,

@@ -1,23 +1,26 @@
 //! [`Table`]: the records that rows of a table make.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use mysql_async::Value as Raw;
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Schema, Value};
-use ottla_connect_api::warnings::Warning;
 
-use super::super::inexact::{EXCLUDE, MICROSECONDS};
+use super::super::inexact::{EXCLUDE, MICROSECONDS, UNKNOWN_TYPE, lossy_column};
 use super::super::names::TableId;
 use super::super::shape::{Column, Row, Shape};
-use super::super::temporal::TimeMode;
 use super::charset::Charset;
 use super::declaration::Declaration;
 use super::kind::Kind;
 use super::settings::Settings;
 use super::times::Times;
 use super::value::{Origin, logged_timestamp};
-use crate::warnings;
+
+const ZERO_DATE: &str = "it has a zero or invalid date; set event.converting.failure.handling.mode=warn to emit null, or \
+                         1970-01-01 in a NOT NULL column, or add the column to column.exclude.list";
+const UNSIGNED: &str = "it has a value of 2^63 or above; set bigint.unsigned.handling.mode=precise";
+const INVALID_TEXT: &str = "it has text that is invalid in its character set; add the column to column.exclude.list, or set \
+                            event.converting.failure.handling.mode=warn to emit null";
 
 /// Until when the present row of a table is valid whose earlier rows the server keeps: the greatest time, in seconds
 /// with 32 bits. Newer servers have 32 bits without a sign, which the driver reads with one.
@@ -35,6 +38,8 @@ struct Shown {
     is_key: bool,
     /// Whether the key or the value of records contains the column.
     is_used: bool,
+    /// Completed when a replaced value was logged.
+    logged: Once,
 }
 
 /// The records that rows of a table make.
@@ -58,7 +63,10 @@ impl Table {
         let (mut shown, mut shaped) = (Vec::new(), Vec::new());
         for (place, column) in declaration.columns.iter().enumerate() {
             let Some(schema) = column.kind.schema(&settings.forms) else {
-                warnings::MYSQL_COLUMN.report(&format!("{id}.{}", column.name));
+                if !settings.omits_unknown && settings.common.columns.has(&id, &column.name)? {
+                    let remedy = if column.kind == Kind::Other { EXCLUDE } else { UNKNOWN_TYPE };
+                    return Err(lossy_column(&id, &column.name, remedy));
+                }
                 continue;
             };
             let default = column.default.as_ref();
@@ -73,6 +81,7 @@ impl Table {
                 is_required: column.is_required,
                 is_key: false,
                 is_used: false,
+                logged: Once::new(),
             });
         }
         let shape = Shape::new(&settings.common, &id, &shaped, &declaration.key, source)?;
@@ -104,43 +113,26 @@ impl Table {
     }
 
     fn value(&self, column: &Shown, mut raw: Raw, origin: Origin<'_>, settings: &Settings) -> Result<Value, DataError> {
-        let warn = |warning: Warning| {
-            if column.is_used {
-                warning.report(&format!("{}.{}", self.id, column.name));
-            }
-        };
-        match (&column.kind, &raw) {
-            // Snapshots omit trailing zeros, as in Debezium. In a key, that would select another partition.
-            (Kind::Timestamp(_), _) if column.is_key => raw = logged_timestamp(raw),
-            (Kind::Time(_) | Kind::Moment(_), Raw::Time(.., us) | Raw::Date(.., us))
-                if settings.forms.time == TimeMode::Connect && us % 1_000 != 0 =>
-            {
-                warn(warnings::CAPTURE_MICROSECONDS)
-            }
-            (Kind::Decimal { .. }, Raw::Bytes(text)) if settings.forms.decimal.rounds(text) => {
-                warn(warnings::CAPTURE_DOUBLE)
-            }
-            _ => {}
+        // Snapshots omit trailing zeros, as in Debezium. In a key, that would select another partition.
+        if column.is_key && matches!(column.kind, Kind::Timestamp(_)) {
+            raw = logged_timestamp(raw);
         }
         let is_null = raw == Raw::NULL;
-        match column.kind.value(raw, origin, &settings.forms) {
-            Some(Value::Null) => {
-                if !is_null {
-                    warn(warnings::ZERO_DATE);
-                }
-                Ok(if column.is_required { column.kind.zero(&settings.forms) } else { Value::Null })
+        let null = || if column.is_required { column.kind.zero(&settings.forms) } else { Value::Null };
+        let (substitute, remedy) = match (column.kind.value(raw, origin, &settings.forms), &column.kind) {
+            (Some(Value::Null), _) if is_null => return Ok(null()),
+            (Some(Value::Null), _) => (null(), ZERO_DATE),
+            (Some(value @ Value::Int64(..0)), Kind::Whole { is_unsigned: true, .. }) if !settings.wraps_unsigned => {
+                (value, UNSIGNED)
             }
-            Some(value) => {
-                if matches!((&column.kind, &value), (Kind::Whole { is_unsigned: true, .. }, Value::Int64(..0))) {
-                    warn(warnings::UNSIGNED_OVERFLOW);
-                }
-                Ok(value)
-            }
-            None if !column.is_used => Ok(Value::Null),
-            None => {
-                let remedy = if matches!(column.kind, Kind::Time(_)) { MICROSECONDS } else { EXCLUDE };
-                settings.common.on_failure.value(&self.id, &column.name, remedy)
-            }
+            (Some(value), _) => return Ok(value),
+            (None, Kind::Time(_)) => (Value::Null, MICROSECONDS),
+            (None, Kind::Text) => (Value::Null, INVALID_TEXT),
+            (None, _) => (Value::Null, EXCLUDE),
+        };
+        if column.is_used {
+            settings.common.on_failure.allow(&self.id, &column.name, remedy, &column.logged)?;
         }
+        Ok(substitute)
     }
 }

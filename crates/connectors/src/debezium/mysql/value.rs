@@ -159,10 +159,11 @@ fn inet6(address: Ipv6Addr) -> String {
     }
 }
 
-/// Days since the Unix epoch. `None` for a date with a zero.
+/// Days since the Unix epoch. `None` for a date with a zero, or one such as 31 February.
 fn days(year: u16, month: u8, day: u8) -> Option<i64> {
     let moment = Moment { year: year.into(), month: month.into(), day: day.into(), ms: 0 };
-    (month > 0 && day > 0).then(|| moment.to_ms() / DAY_MS)
+    let ms = (month > 0 && day > 0).then(|| moment.to_ms())?;
+    (day <= 28 || Moment::from_ms(ms).day == moment.day).then_some(ms / DAY_MS)
 }
 
 /// The microseconds of a time of day.
@@ -266,6 +267,8 @@ mod tests {
     fn dates_with_zeros_are_null_or_the_epoch() {
         let zero = Raw::Date(2020, 1, 0, 0, 0, 0, 0);
         assert_eq!(logged("date", zero), Value::Null);
+        assert_eq!(logged("date", Raw::Date(2021, 2, 29, 0, 0, 0, 0)), Value::Null);
+        assert_eq!(logged("date", Raw::Date(1970, 1, 31, 0, 0, 0, 0)), Value::Int32(30));
         assert_eq!(Kind::Date.zero(&Forms::default()), Value::Int32(0));
         assert_eq!(logged("time", Raw::Time(true, 1, 1, 1, 2, 0)), Value::Int64(-90_062_000_000));
     }

@@ -129,6 +129,9 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
     let outcome = changes.follow(&mut feed).await;
     changes.confirm(&feed);
     feed.finish().await;
+    if matches!(outcome, Err(CaptureError::Data(_))) {
+        records.finish(position).await?;
+    }
     outcome
 }
 
@@ -185,7 +188,7 @@ async fn prepare(
         if let Some(kept) = kept.filter(|_| progress.position.is_none()) {
             match catch_up(session, settings, records, progress, kept.confirmed..exported.start).await {
                 Err(CaptureError::Database(error)) if !error.is_retriable() => missed_deletes(&error.message),
-                Err(CaptureError::Data(error)) => missed_deletes(&error.message),
+                Err(CaptureError::Data(error)) if !records.output.needs_user() => missed_deletes(&error.message),
                 outcome => outcome?,
             }
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_connect_api::DataError;
 use ottla_env::time::{self, Instant};
 
-use super::super::inexact::{filled_column, skipped_truncate};
+use super::super::inexact::{filled_column, lossy_column};
 use super::super::names::TableId;
 use super::super::records::{Position as _, Records};
 use super::super::shape::{Change, Operation};
@@ -25,17 +25,20 @@ use super::position::{Kind, LastCommit, Position, Resume};
 use super::session::Session;
 use super::settings::{Flush, Settings};
 use super::table::{Declaration, Table};
+use super::toast::{self, Absence, Commit, Toasted};
 use super::types::Types;
 use super::watermark::{self, Streamed};
 use super::{inventory, key, partitions, restore, snapshot};
 use crate::warnings;
 
+const GENERATED: &str = "the log does not contain this generated column; add it to column.exclude.list";
+
 /// A captured table as the stream last described it.
 #[derive(Debug)]
-struct Captured {
-    relation: Relation,
-    declaration: Declaration,
-    table: Arc<Table>,
+pub(super) struct Captured {
+    pub(super) relation: Relation,
+    pub(super) declaration: Declaration,
+    pub(super) table: Arc<Table>,
     /// A column of the table's key that the replica identity, and therefore an old row, does not contain.
     unlogged_key: Option<String>,
 }
@@ -56,6 +59,9 @@ pub(super) struct Changes<'c> {
     origin: LastCommit,
     /// The current transaction, until a catalog query has waited for it.
     unawaited: Option<u64>,
+    /// The commit of the current transaction.
+    commit: Commit,
+    toasted: Toasted,
     place: Place<'c>,
     messages: Messages,
     /// Whether the changes of the current transaction have been read before.
@@ -88,6 +94,8 @@ impl<'c> Changes<'c> {
             unchecked: BTreeSet::new(),
             origin: LastCommit::default(),
             unawaited: None,
+            commit: Commit::default(),
+            toasted: Toasted::default(),
             is_old: false,
             is_in_transaction: false,
             idle: Lsn::default(),
@@ -128,12 +136,15 @@ impl<'c> Changes<'c> {
                     self.obey(&signal).await?;
                     self.records.keep(self.position, self.channels.done()).await?;
                 }
-                items = feed.next() => for item in items? {
-                    match item {
-                        Item::Change(lsn, bytes) => self.read(lsn, bytes).await?,
-                        Item::Alive(lsn) => self.idle(feed, lsn).await?,
+                items = feed.next() => {
+                    let mut items = items?.into_iter();
+                    while let Some(item) = items.next() {
+                        match item {
+                            Item::Change(lsn, bytes) => self.read(lsn, bytes, items.as_slice()).await?,
+                            Item::Alive(lsn) => self.idle(feed, lsn).await?,
+                        }
                     }
-                },
+                }
                 () = self.snapshots.due(), if !self.is_in_transaction => {}
             }
         }
@@ -148,13 +159,14 @@ impl<'c> Changes<'c> {
     /// Reads the transactions before a position, without confirming them.
     pub(super) async fn catch_up(&mut self, feed: &mut Feed, until: Lsn) -> Result<(), CaptureError> {
         loop {
-            for item in feed.next().await? {
+            let mut items = feed.next().await?.into_iter();
+            while let Some(item) = items.next() {
                 let (Item::Change(lsn, _) | Item::Alive(lsn)) = item;
                 if lsn >= until && !self.is_in_transaction {
                     return Ok(());
                 }
                 if let Item::Change(lsn, bytes) = item {
-                    self.read(lsn, bytes).await?;
+                    self.read(lsn, bytes, items.as_slice()).await?;
                 }
             }
         }
@@ -210,22 +222,26 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn read(&mut self, lsn: Lsn, bytes: Bytes) -> Result<(), CaptureError> {
+    /// Handles a message. `ahead` are the messages that have arrived after it.
+    async fn read(&mut self, lsn: Lsn, bytes: Bytes, ahead: &[Item]) -> Result<(), CaptureError> {
         let length = bytes.len();
         match Message::read(bytes)? {
-            Message::Begin { commit, time_us, xid } => self.begin(lsn, commit, time_us, xid.into()).await,
+            Message::Begin { commit, time_us, xid } => {
+                self.commit = Commit { xid, lsn: commit };
+                self.begin(lsn, commit, time_us, xid.into()).await
+            }
             Message::Commit => self.commit(lsn).await,
             Message::Origin(lsn, name) => {
                 self.place.origin = Some((name, lsn));
                 Ok(())
             }
             Message::Relation(relation) => self.relation(relation).await,
-            Message::Insert(id, new) => self.row(lsn, (id, Kind::Insert), None, Some(new), length).await,
-            Message::Update(id, old, new) => self.row(lsn, (id, Kind::Update), old, Some(new), length).await,
-            Message::Delete(id, old) => self.row(lsn, (id, Kind::Delete), Some(old), None, length).await,
+            Message::Insert(id, new) => self.row(lsn, (id, Kind::Insert), None, Some(new), length, ahead).await,
+            Message::Update(id, old, new) => self.row(lsn, (id, Kind::Update), old, Some(new), length, ahead).await,
+            Message::Delete(id, old) => self.row(lsn, (id, Kind::Delete), Some(old), None, length, ahead).await,
             Message::Truncate(ids) => {
                 for id in ids {
-                    self.row(lsn, (id, Kind::Truncate), None, None, length).await?;
+                    self.row(lsn, (id, Kind::Truncate), None, None, length, ahead).await?;
                 }
                 Ok(())
             }
@@ -308,11 +324,8 @@ impl<'c> Changes<'c> {
         let names = relation.columns.iter().map(|column| column.name.as_str());
         for declared in declaration.columns.iter().filter(|declared| declared.is_generated) {
             let column = &declared.column.name;
-            if previous.is_none()
-                && names.clone().all(|name| name != column)
-                && self.settings.common.columns.has(&id, column)?
-            {
-                warnings::GENERATED_COLUMN.report_and_log(&format!("{id}.{column}"));
+            if names.clone().all(|name| name != column) && self.settings.common.columns.has(&id, column)? {
+                return Err(lossy_column(&id, column, GENERATED).into());
             }
         }
         for declared in declaration.columns.iter().filter(|declared| declared.default.is_some()) {
@@ -382,20 +395,38 @@ impl<'c> Changes<'c> {
         lsn: Lsn,
         (id, kind): (u32, Kind),
         old: Option<Tuple>,
-        new: Option<Tuple>,
-        bytes: usize,
+        mut new: Option<Tuple>,
+        mut bytes: usize,
+        ahead: &[Item],
     ) -> Result<(), CaptureError> {
         if self.is_old || self.resume.has_change(lsn) {
             return Ok(());
         }
-        if let Some(new) = &new {
+        let mut absence = Absence::Unreadable;
+        if let (Some(new), Some(Some(captured))) = (&mut new, self.tables.get(&id)) {
+            if self.records.catch_up.is_some() && old.is_none() && captured.table.shape.is_in_snapshot() {
+                // The snapshot that follows has this row, so its values need not be readable or convertible.
+                self.position.advance(kind, lsn);
+                return Ok(());
+            }
+            toast::copy_unchanged(new, old.as_deref());
+            if captured.table.unchanged(new).next().is_some() {
+                if !self.toasted.has(lsn) {
+                    let _wait = self.records.output.health.wait(toast::WAITING);
+                    self.toasted.read(self.session, captured, (lsn, new), self.commit, ahead).await?;
+                }
+                bytes += self.toasted.fill(lsn, new, &mut absence);
+                if absence == Absence::Superseded && self.settings.common.skips(Operation::Delete) {
+                    absence = Absence::Unreadable;
+                }
+            }
             self.refresh(id, new).await?;
         }
         if self.unchecked.remove(&id) {
             partitions::check_ignored(self.session, self.settings, id).await?;
         }
         self.allow_nulls(id, old.as_ref(), new.as_ref()).await?;
-        let change = self.change((id, kind), old.as_ref(), new.as_ref())?;
+        let change = self.change((id, kind), old.as_ref(), new.as_ref(), absence)?;
         if let Some((table, change)) = &change
             && self.records.catch_up.is_none()
             && let Some(signal) = self.snapshots.signal(&table.id, change)
@@ -409,6 +440,7 @@ impl<'c> Changes<'c> {
         self.snapshots.pass(&table.id, &table.shape, &change);
         let source = |position: &_| self.place.source(position, Some(&table.id));
         let positions = (&before, &mut *self.position);
+        let change = (change, absence.header());
         Ok(self.records.change(&self.settings.common, &table.shape, change, source, positions, bytes).await?)
     }
 
@@ -418,9 +450,10 @@ impl<'c> Changes<'c> {
         (id, kind): (u32, Kind),
         old: Option<&Tuple>,
         new: Option<&Tuple>,
+        absence: Absence,
     ) -> Result<Option<(Arc<Table>, Change)>, CaptureError> {
         let unknown = || DataError::new(format!("the server sent a change of relation {id} without its definition"));
-        let Some(Captured { table, unlogged_key, .. }) = self.tables.get(&id).ok_or_else(unknown)? else {
+        let Some(Captured { table, unlogged_key, relation, .. }) = self.tables.get(&id).ok_or_else(unknown)? else {
             return Ok(None);
         };
         if let (Some(column), Some(_)) = (unlogged_key, old) {
@@ -432,13 +465,19 @@ impl<'c> Changes<'c> {
                 table.id
             ))));
         }
-        if kind == Kind::Truncate && self.settings.common.skips(Operation::Truncate) {
-            skipped_truncate(&table.id);
+        if kind == Kind::Truncate && self.settings.common.stops_at_truncate(&table.id) {
+            return Err(self.records.truncated(&table.id, false).into());
         }
-        let row = |cells: &Tuple| table.row(cells, old.map(Vec::as_slice), self.settings);
+        let row = |cells: &Tuple| table.row(cells, self.settings);
+        let new_row = |cells: &Tuple| {
+            let is_lost = absence == Absence::Unreadable
+                && cells.contains(&Cell::Unchanged)
+                && (kind == Kind::Insert || old.is_some_and(|old| toast::has_moved(table, relation, old, cells)));
+            table.new_row(cells, if is_lost { Absence::Lost } else { absence }, self.settings)
+        };
         let change = match (kind, old, new) {
-            (Kind::Insert, _, Some(new)) => Change::Create(row(new)?),
-            (Kind::Update, old, Some(new)) => Change::Update(old.map(row).transpose()?, row(new)?),
+            (Kind::Insert, _, Some(new)) => Change::Create(new_row(new)?),
+            (Kind::Update, old, Some(new)) => Change::Update(old.map(row).transpose()?, new_row(new)?),
             (Kind::Delete, Some(old), _) => Change::Delete(row(old)?),
             _ => Change::Truncate,
         };

@@ -119,7 +119,7 @@ impl Tables for Chunks<'_> {
                 |place| text(row, place).map_or(Cell::Null, |text| Cell::Text(Bytes::copy_from_slice(text.as_bytes())));
             let cells: Vec<Cell> = (0..row.len()).map(cell).collect();
             let bytes = (0..row.len()).filter_map(|place| text(row, place)).map(str::len).sum();
-            Ok(ChunkRow { key, row: table.table.row(&cells, None, self.settings)?, bytes })
+            Ok(ChunkRow { key, row: table.table.row(&cells, self.settings)?, bytes })
         };
         self.session.part(sql).await?.iter().map(row).collect()
     }

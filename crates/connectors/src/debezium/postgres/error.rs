@@ -44,7 +44,11 @@ impl From<Closed> for CaptureError {
 /// The errors of a server are always classified.
 impl From<DataError> for CaptureError {
     fn from(error: DataError) -> Self {
-        if error.class == ErrorClass::Unclassified { Self::Data(error) } else { Self::Database(error) }
+        if matches!(error.class, ErrorClass::Unclassified | ErrorClass::InvalidRecord) {
+            Self::Data(error)
+        } else {
+            Self::Database(error)
+        }
     }
 }
 

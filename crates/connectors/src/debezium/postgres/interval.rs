@@ -1,5 +1,6 @@
 //! [`Interval`]: a length of time in the text of PostgreSQL, such as `1 year 2 mons -3 days +04:05:06.7`.
 
+use super::super::temporal::DAY_US;
 use super::moment::time;
 
 /// The days of a month that the length in microseconds counts with.
@@ -35,6 +36,12 @@ impl Interval {
             }
         }
         Some(interval)
+    }
+
+    /// The length in microseconds, with days of 24 hours. `None` if it has months, whose length varies.
+    pub(super) fn exact_us(self) -> Option<i64> {
+        let days = (self.years == 0 && self.months == 0).then_some(i64::from(self.days))?;
+        days.checked_mul(DAY_US)?.checked_add(self.us)
     }
 
     /// The length in microseconds, with months of average length. The sum is in floating-point numbers, as Debezium has
@@ -83,6 +90,8 @@ mod tests {
         assert_eq!(Interval::parse("00:00:00").unwrap().iso(), "P0Y0M0DT0H0M0S");
         assert_eq!(Interval::parse("1 day 100:00:00").unwrap().us(), 124 * 3_600_000_000);
         assert_eq!(Interval::parse("1 mon").unwrap().us(), 2_629_800_000_000);
+        let exact = |text| Interval::parse(text).unwrap().exact_us();
+        assert_eq!(["1 mon", "200000 days 00:00:00.000001"].map(exact), [None, Some(200_000 * DAY_US + 1)]);
         assert!(["1", "1 week", "x:1", "1:2", "1 day 1:2:é"].iter().all(|text| Interval::parse(text).is_none()));
     }
 }

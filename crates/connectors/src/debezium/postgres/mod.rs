@@ -10,6 +10,7 @@
 //!   which `feed` reads ahead.
 //! * `decode` reads the plugin's messages. `table` makes rows of them: `types` are the database's, `kind` says
 //!   how records have them, and `value` reads their text.
+//! * `toast` reads the values that the log omits from an update.
 //! * `position` is what the worker stores, in Debezium's form.
 //! * `chunks` reads tables for incremental snapshots.
 
@@ -45,6 +46,7 @@ mod settings;
 mod slot;
 mod snapshot;
 mod table;
+mod toast;
 mod types;
 mod value;
 mod watermark;
@@ -53,6 +55,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SourceTask};
+use ottla_connect_api::data::Record;
 use ottla_connect_api::{DataError, Work};
 
 use self::session::Session;
@@ -102,6 +105,10 @@ impl Plugin for PostgresSource {
 
     fn check(&self, config: &Config) -> Vec<InvalidConfig> {
         config.check_together(self.properties(), Settings::new)
+    }
+
+    fn row_changes(&self, config: &Config) -> Option<fn(&Record) -> bool> {
+        super::shape::row_changes(config)
     }
 
     fn exactly_once(&self, _: &Config) -> Option<bool> {

@@ -62,12 +62,13 @@ pub(super) async fn check(session: &mut Session, settings: &Settings) -> Result<
     let published: BTreeSet<TableId> = session.rows(&sql).await?.iter().filter_map(|row| table(row, 0)).collect();
     let captured: BTreeSet<TableId> = captured(session, settings).await?.into_iter().collect();
     let sql = format!(
-        "SELECT pubinsert, pubupdate, pubdelete FROM pg_catalog.pg_publication WHERE pubname = {}",
+        "SELECT pubinsert, pubupdate, pubdelete, pubtruncate FROM pg_catalog.pg_publication WHERE pubname = {}",
         escape_literal(publication)
     );
     for row in session.rows(&sql).await? {
-        for (place, operation) in [Operation::Create, Operation::Update, Operation::Delete].into_iter().enumerate() {
-            if text(&row, place) == Some("f") && !settings.common.skips(operation) {
+        let operations = [Operation::Create, Operation::Update, Operation::Delete, Operation::Truncate];
+        for (place, operation) in operations.into_iter().enumerate() {
+            if text(&row, place) == Some("f") && !settings.common.ignores(operation) {
                 tracing::warn!(
                     publication,
                     ?operation,

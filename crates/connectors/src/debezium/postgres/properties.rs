@@ -153,7 +153,7 @@ pub(super) const INTERVAL_MODE: ConfigKey = key(
     Some("numeric"),
     OneOf(&["numeric", "string"]),
     Low,
-    "How intervals are represented: as microseconds, using an average month length, or as strings.",
+    "How intervals are represented: as microseconds or as strings. An interval with months or years stops the task if this is not set, and uses an average month length with numeric.",
 );
 pub(super) const MONEY_DIGITS: ConfigKey = key(
     "money.fraction.digits",
@@ -169,7 +169,7 @@ pub(super) const UNKNOWN_TYPES: ConfigKey = key(
     Some("false"),
     Any,
     Low,
-    "Whether columns of unsupported types are included, as the bytes of their text representation.",
+    "Whether columns of unsupported types are included, as the bytes of their text representation. Such a column stops the task if this is not set, and is omitted with false.",
 );
 pub(super) const STATUS_INTERVAL: ConfigKey = key(
     "status.update.interval.ms",

@@ -12,7 +12,7 @@ use super::super::decimal::DecimalMode;
 use super::super::filter::{Selection, TableFilter};
 use super::super::names::TableId;
 use super::super::properties::{SCHEMA_EXCLUDE, SCHEMA_INCLUDE, SKIPPED_OPERATIONS};
-use super::super::settings::{Common, SnapshotMode, duration, text};
+use super::super::settings::{Common, SnapshotMode, duration, is_explicit, text};
 use super::super::temporal::TimeMode;
 use super::address::Address;
 use super::properties as p;
@@ -33,9 +33,13 @@ pub(super) struct Forms {
     pub(super) binary: BinaryMode,
     pub(super) hstore_is_map: bool,
     pub(super) interval_is_text: bool,
+    /// Whether an interval in microseconds may count months at their average length.
+    pub(super) approximates_intervals: bool,
     pub(super) money_scale: i32,
     /// Whether columns of other types are shown.
     pub(super) has_unknown: bool,
+    /// Whether records may omit them otherwise.
+    pub(super) omits_unknown: bool,
     pub(super) placeholder: Vec<u8>,
 }
 
@@ -47,6 +51,8 @@ impl Forms {
             binary: common.binary,
             hstore_is_map: config.string(&p::HSTORE_MODE)?.eq_ignore_ascii_case("map"),
             interval_is_text: config.string(&p::INTERVAL_MODE)?.eq_ignore_ascii_case("string"),
+            approximates_intervals: is_explicit(config, &p::INTERVAL_MODE),
+            omits_unknown: is_explicit(config, &p::UNKNOWN_TYPES),
             money_scale: config.int(&p::MONEY_DIGITS)?,
             has_unknown: config.boolean(&p::UNKNOWN_TYPES)?,
             placeholder: common.placeholder.clone(),
@@ -188,11 +194,11 @@ fn publication_options(config: &Config) -> Result<Vec<String>, InvalidConfig> {
         options.push("publish_via_partition_root = true".to_owned());
     }
     let skipped = config.list(&SKIPPED_OPERATIONS)?;
-    if config.is_set(&SKIPPED_OPERATIONS) && !skipped.iter().any(|code| code.eq_ignore_ascii_case("none")) {
+    let has = |wanted: &str| skipped.iter().any(|code| code.eq_ignore_ascii_case(wanted));
+    // With t alone, truncations stay published, so that the task stops at them again once the property is removed.
+    if ["c", "u", "d"].into_iter().any(has) && !has("none") {
         let all = [("c", "insert"), ("u", "update"), ("d", "delete"), ("t", "truncate")];
-        let published =
-            all.iter().filter(|(code, _)| !skipped.iter().any(|skipped| skipped.eq_ignore_ascii_case(code)));
-        let published: Vec<&str> = published.map(|(_, name)| *name).collect();
+        let published: Vec<&str> = all.iter().filter(|(code, _)| !has(code)).map(|(_, name)| *name).collect();
         options.push(format!("publish = '{}'", published.join(", ")));
     }
     Ok(options)
@@ -260,7 +266,9 @@ mod tests {
         assert!(settings(&[]).unwrap().publication_options.is_empty());
         let given = settings(&[("skipped.operations", "d,t"), ("publish.via.partition.root", "true")]).unwrap();
         assert_eq!(given.publication_options, ["publish_via_partition_root = true", "publish = 'insert, update'"]);
-        assert!(settings(&[("skipped.operations", "none")]).unwrap().publication_options.is_empty());
+        for skipped in ["none", "t"] {
+            assert!(settings(&[("skipped.operations", skipped)]).unwrap().publication_options.is_empty());
+        }
     }
 
     #[test]

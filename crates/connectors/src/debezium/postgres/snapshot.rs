@@ -136,7 +136,7 @@ async fn emit(
     let Some((number, cells, marker)) = row else { return Ok(()) };
     let Some(table) = tables.get(number) else { return Ok(()) };
     let bytes = cells.iter().map(|cell| if let Cell::Text(text) = cell { text.len() } else { 0 }).sum();
-    let row = table.row(&cells, None, settings)?;
+    let row = table.row(&cells, settings)?;
     let source = Place { settings, marker: Some(marker), origin: None }.source(position, Some(&table.id));
     Ok(records.read(&settings.common, &table.shape, row, source, position, bytes).await?)
 }

@@ -1,13 +1,12 @@
 //! [`Table`]: the columns of a table, and the rows that changes of it have.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Schema, Value};
-use ottla_connect_api::warnings::Warning;
 use postgres_protocol::escape::escape_literal;
 
-use super::super::inexact::{EXCLUDE, MICROSECONDS};
+use super::super::inexact::{EXCLUDE, MICROSECONDS, UNKNOWN_TYPE, lossy_column};
 use super::super::mapping::SourceType;
 use super::super::names::TableId;
 use super::super::shape::{Column, Row, Shape};
@@ -17,7 +16,8 @@ use super::defaults::default_value;
 use super::kind::{Kind, Words, kind_of};
 use super::session::{Session, text};
 use super::settings::Settings;
-use super::types::{Make, Type, Types};
+use super::toast::Absence;
+use super::types::Types;
 use crate::warnings;
 
 /// A column as the catalog has it now.
@@ -102,8 +102,13 @@ impl Declaration {
     }
 }
 
-const ENUM_ARRAY: &str = "an enum array must have one dimension and no NULL elements; change the column's type to \
-                          text[], or add it to column.exclude.list";
+const ARRAY: &str = "an array must have one dimension that starts at 1, and an enum array no NULL elements; add the column \
+                     to column.exclude.list, or set event.converting.failure.handling.mode=warn to accept the loss";
+const DECIMAL: &str = "it has NaN, infinity or too many digits; set decimal.handling.mode=string";
+const INTERVAL: &str = "it has an interval with no exact length in microseconds; set interval.handling.mode=string";
+const UNREADABLE: &str = "an update omits its unchanged TOASTed value, which cannot be read from the table; grant SELECT on \
+                          the table and bypass its row security, or add the column to column.exclude.list. REPLICA \
+                          IDENTITY FULL prevents this for later updates";
 
 /// A column whose values records have.
 #[derive(Debug)]
@@ -116,6 +121,8 @@ struct Shown {
     default: Option<Value>,
     /// Whether the key or the value of records contains the column.
     is_used: bool,
+    /// Completed when a replaced value was logged.
+    logged: Once,
 }
 
 /// The columns of a table, and the rows that changes of it have.
@@ -136,7 +143,7 @@ impl Table {
         source: &Arc<Schema>,
         settings: &Settings,
     ) -> Result<Self, DataError> {
-        let (mut shown, mut shaped) = (Vec::new(), Vec::new());
+        let (mut shown, mut shaped, mut omitted) = (Vec::new(), Vec::new(), Vec::new());
         for (place, column) in columns.iter().enumerate() {
             let mut known = kind_of(types, column.type_id, column.modifier);
             if types.get(column.type_id).is_none() {
@@ -145,11 +152,9 @@ impl Table {
                 warnings::DEFINITION_UNKNOWN.report(&id.to_string());
                 known = Some((Kind::Text(Words::Plain), SourceType { is_text: true, ..SourceType::default() }));
             }
-            let is_array = matches!(types.get(column.type_id), Some(Type { make: Make::Array(_), .. }));
-            let is_other = settings.forms.has_unknown && !is_array;
-            let known = known.or_else(|| is_other.then(|| (Kind::Other, SourceType::default())));
+            let known = known.or_else(|| settings.forms.has_unknown.then(|| (Kind::Other, SourceType::default())));
             let Some((kind, mut origin)) = known else {
-                warnings::POSTGRES_COLUMN.report(&format!("{id}.{}", column.name));
+                omitted.push(&column.name);
                 continue;
             };
             let declared = declaration.columns.iter().find(|declared| declared.column.name == column.name);
@@ -166,9 +171,22 @@ impl Table {
             schema.is_optional |= !is_required;
             schema.default.clone_from(&default);
             shaped.push(Column { name: column.name.clone(), schema, origin });
-            shown.push(Shown { place, kind, name: column.name.clone(), is_required, default, is_used: false });
+            shown.push(Shown {
+                place,
+                kind,
+                name: column.name.clone(),
+                is_required,
+                default,
+                is_used: false,
+                logged: Once::new(),
+            });
         }
         let shape = Shape::new(&settings.common, &id, &shaped, &declaration.key, source)?;
+        for column in omitted {
+            if !settings.forms.omits_unknown && settings.common.columns.has(&id, column)? {
+                return Err(lossy_column(&id, column, UNKNOWN_TYPE));
+            }
+        }
         if declaration.is_key_partial && shape.key_columns().eq(&declaration.key) {
             warnings::KEY_PARTIAL.report_and_log(&id.to_string());
         }
@@ -196,53 +214,61 @@ impl Table {
         nulls.map(|column| column.name.as_str())
     }
 
-    /// The values of a row. Long ones that have not changed are those of the old row, if it has them.
-    pub(super) fn row(&self, cells: &[Cell], old: Option<&[Cell]>, settings: &Settings) -> Result<Row, DataError> {
-        let value = |column: &Shown| {
-            let cell = match cells.get(column.place) {
-                // An old row may have nothing but its key.
-                Some(Cell::Unchanged) => {
-                    let old = old.and_then(|old| old.get(column.place));
-                    old.filter(|old| **old != Cell::Null).unwrap_or(&Cell::Unchanged)
-                }
-                cell => cell.unwrap_or(&Cell::Null),
-            };
-            self.value(column, cell, settings)
-        };
+    /// The positions of the values that records need and that the log omits from a row.
+    pub(super) fn unchanged<'t>(&'t self, row: &'t [Cell]) -> impl Iterator<Item = usize> {
+        let used = self.columns.iter().filter(|column| column.is_used).map(|column| column.place);
+        used.filter(|place| matches!(row.get(*place), Some(Cell::Unchanged)))
+    }
+
+    /// The values of a row that a query has returned, or of an old row.
+    pub(super) fn row(&self, cells: &[Cell], settings: &Settings) -> Result<Row, DataError> {
+        self.new_row(cells, Absence::Unreadable, settings)
+    }
+
+    /// The values of a row. `absence` applies to the unchanged values that it still lacks.
+    pub(super) fn new_row(&self, cells: &[Cell], absence: Absence, settings: &Settings) -> Result<Row, DataError> {
+        let value =
+            |column: &Shown| self.value(column, cells.get(column.place).unwrap_or(&Cell::Null), absence, settings);
         self.columns.iter().map(value).collect()
     }
 
-    fn value(&self, column: &Shown, cell: &Cell, settings: &Settings) -> Result<Value, DataError> {
-        let warn = |warning: Warning| {
-            if column.is_used {
-                warning.report(&format!("{}.{}", self.id, column.name));
-            }
+    fn value(&self, column: &Shown, cell: &Cell, absence: Absence, settings: &Settings) -> Result<Value, DataError> {
+        let forms = &settings.forms;
+        let null = || match column.is_required {
+            true => column.default.clone().unwrap_or_else(|| column.kind.empty(forms)),
+            false => Value::Null,
         };
-        let value = match cell {
-            Cell::Null if !column.is_required => Some(Value::Null),
-            Cell::Null => Some(column.default.clone().unwrap_or_else(|| column.kind.empty(&settings.forms))),
-            Cell::Unchanged => column.kind.unchanged(&settings.forms).inspect(|_| warn(warnings::UNAVAILABLE)),
-            Cell::Text(text) => {
-                match column.kind {
-                    Kind::Time(4..) | Kind::Moment(4..) if settings.forms.time == TimeMode::Connect => {
-                        warn(warnings::CAPTURE_MICROSECONDS)
-                    }
-                    Kind::Interval if !settings.forms.interval_is_text => warn(warnings::INTERVAL),
-                    _ if column.kind.rounds(text, settings.forms.decimal) => warn(warnings::CAPTURE_DOUBLE),
-                    _ => {}
-                }
-                std::str::from_utf8(text).ok().and_then(|text| column.kind.value(text, &settings.forms))
-            }
-        };
-        let remedy = match (value, cell, &column.kind) {
-            (Some(value), ..) => return Ok(value),
+        let (substitute, remedy) = match cell {
+            Cell::Null => return Ok(null()),
             _ if !column.is_used => return Ok(Value::Null),
-            (_, Cell::Unchanged, _) => warnings::UNAVAILABLE.remedy,
-            (.., Kind::Numeric(..) | Kind::AnyNumeric | Kind::Money(_)) => "set decimal.handling.mode=string",
-            (.., Kind::Moment(_)) if settings.forms.time == TimeMode::Nanoseconds => MICROSECONDS,
-            (.., Kind::Array(element)) if matches!(**element, Kind::Enum(_)) => ENUM_ARRAY,
-            _ => EXCLUDE,
+            Cell::Unchanged => match (column.kind.unchanged(forms), absence) {
+                (placeholder, Absence::Superseded) => return Ok(placeholder.unwrap_or_else(null)),
+                (Some(placeholder), Absence::Unreadable) => {
+                    warnings::UNAVAILABLE.report(&format!("{}.{}", self.id, column.name));
+                    return Ok(placeholder);
+                }
+                (placeholder, _) => (placeholder.unwrap_or_else(null), UNREADABLE),
+            },
+            Cell::Text(text) => match str::from_utf8(text).ok().and_then(|text| column.kind.value(text, forms)) {
+                // The text of an array begins with its bounds unless its first index is 1.
+                Some(value) if matches!(column.kind, Kind::Array(_)) && text.starts_with(b"[") => (value, ARRAY),
+                Some(value) => return Ok(value),
+                None => (Value::Null, remedy(&column.kind, text, forms.time)),
+            },
         };
-        settings.common.on_failure.value(&self.id, &column.name, remedy)
+        settings.common.on_failure.allow(&self.id, &column.name, remedy, &column.logged)?;
+        Ok(substitute)
+    }
+}
+
+/// The remedy for a text that cannot be converted.
+fn remedy(kind: &Kind, text: &[u8], time: TimeMode) -> &'static str {
+    match kind {
+        Kind::Numeric(..) | Kind::AnyNumeric | Kind::Money(_) => DECIMAL,
+        Kind::Interval => INTERVAL,
+        Kind::Moment(_) if time == TimeMode::Nanoseconds => MICROSECONDS,
+        Kind::Array(element) if matches!(**element, Kind::Enum(_)) || text.starts_with(b"{{") => ARRAY,
+        Kind::Array(element) => remedy(element, text, time),
+        _ => EXCLUDE,
     }
 }

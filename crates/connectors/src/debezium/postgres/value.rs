@@ -5,7 +5,6 @@ use ottla_connect_api::data::{Decimal, Value};
 use ottla_protocol::hex;
 
 use super::super::binary::BinaryMode;
-use super::super::decimal::DecimalMode;
 use super::super::temporal::{DAY_US, TimeMode, iso_moment, iso_time};
 use super::geometry;
 use super::interval::Interval;
@@ -24,7 +23,11 @@ impl Kind {
         let string = || Value::String(text.to_owned());
         Some(match self {
             // The one letter of a bit is a digit.
-            Self::Boolean => Value::Boolean(matches!(text, "t" | "true" | "1")),
+            Self::Boolean => match text {
+                "t" | "true" | "1" => Value::Boolean(true),
+                "f" | "false" | "0" => Value::Boolean(false),
+                _ => return None,
+            },
             Self::Int16 => Value::Int16(text.parse().ok()?),
             Self::Int32 => Value::Int32(text.parse().ok()?),
             Self::Int64 => Value::Int64(text.parse().ok()?),
@@ -53,7 +56,11 @@ impl Kind {
             }
             Self::Interval => {
                 let interval = Interval::parse(text)?;
-                if forms.interval_is_text { Value::String(interval.iso()) } else { Value::Int64(interval.us()) }
+                if forms.interval_is_text {
+                    Value::String(interval.iso())
+                } else {
+                    Value::Int64(if forms.approximates_intervals { interval.us() } else { interval.exact_us()? })
+                }
             }
             Self::Point => geometry::point(text)?,
             Self::Circle => geometry::circle(text)?,
@@ -76,23 +83,6 @@ impl Kind {
                 Value::Array(array(text)?.into_iter().map(value).collect::<Option<_>>()?)
             }
         })
-    }
-
-    /// Whether the mode rounds a decimal in the text.
-    pub(super) fn rounds(&self, text: &[u8], mode: DecimalMode) -> bool {
-        match self {
-            _ if mode != DecimalMode::Double => false,
-            Self::Numeric(..) | Self::AnyNumeric => mode.rounds(text),
-            Self::Money(places) => {
-                let amount = str::from_utf8(text).ok().and_then(|text| amount(text, *places));
-                amount.is_some_and(|amount| mode.rounds(amount.as_bytes()))
-            }
-            Self::Array(element) if matches!(**element, Self::Numeric(..) | Self::AnyNumeric | Self::Money(_)) => {
-                let elements = str::from_utf8(text).ok().and_then(array).unwrap_or_default();
-                elements.iter().flatten().any(|text| element.rounds(text.as_bytes(), mode))
-            }
-            _ => false,
-        }
     }
 
     /// The value of a required column that the log does not have, as of the old row of a table that logs only its key.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use mysql_async::binlog::events::{ExecuteLoadQueryEvent, QueryEvent};
 
-use super::super::super::inexact::skipped_truncate;
 use super::super::super::names::TableId;
 use super::super::super::shape::{Change, Operation};
 use super::super::cascades;
@@ -88,8 +87,10 @@ impl Changes<'_> {
         if !self.settings.captures(id)? || self.tracker.rows_done().is_none() {
             return Ok(());
         }
+        if self.settings.common.stops_at_truncate(id) {
+            return Err(self.records.truncated(id, false).into());
+        }
         if self.settings.common.skips(Operation::Truncate) {
-            skipped_truncate(id);
             return Ok(());
         }
         let layout = match self.known.layout(id) {
@@ -106,7 +107,10 @@ impl Changes<'_> {
         let mut after = self.tracker.position();
         let source = |position: &_| place.source(self.settings, id, position);
         let positions = (&before, &mut after);
-        Ok(self.records.change(&self.settings.common, &table.shape, Change::Truncate, source, positions, 0).await?)
+        Ok(self
+            .records
+            .change(&self.settings.common, &table.shape, (Change::Truncate, None), source, positions, 0)
+            .await?)
     }
 
     async fn check_write(&mut self, targets: &[TableId]) -> Result<(), CaptureError> {
@@ -123,8 +127,8 @@ impl Changes<'_> {
     fn check_ddl(&self, ddl: Statement) -> Result<(), CaptureError> {
         let (ids, cause) = match ddl {
             Statement::TruncatePartition(id) if self.settings.common.skips(Operation::Truncate) => {
-                if self.settings.captures(&id)? {
-                    warnings::PARTITION_DROPPED.report_and_log(&id.to_string());
+                if self.settings.captures(&id)? && self.settings.common.stops_at_truncate(&id) {
+                    return Err(self.records.truncated(&id, true).into());
                 }
                 return Ok(());
             }
