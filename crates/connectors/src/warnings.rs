@@ -8,46 +8,7 @@ pub(crate) const NULL_REPLACED: Warning = Warning {
     message: "wrote the field's default instead of null",
     remedy: "set replace.null.with.default=false on the connector",
 };
-pub(crate) const COLUMN_DEFAULT: Warning = Warning {
-    code: "null_replaced_with_default",
-    message: "the column stores its default instead of null",
-    remedy: "make it Nullable, or reject such records with clickhouseSettings=input_format_null_as_default=0",
-};
 pub(crate) const PARQUET_DEFAULT: Warning = Warning { remedy: "remove the default from the schema", ..NULL_REPLACED };
-pub(crate) const DIGITS_DROPPED: Warning = Warning {
-    code: "digits_dropped",
-    message: "dropped the last digits of a number or a time",
-    remedy: "use a more precise type or a string column to keep them",
-};
-pub(crate) const VALUE_ROUNDED: Warning = Warning {
-    code: "value_rounded",
-    message: "rounded fractional seconds or a floating-point value",
-    remedy: "set allow.lossy.conversions=false to reject such records",
-};
-pub(crate) const VALUE_CHANGED: Warning = Warning {
-    code: "value_changed",
-    message: "the column does not store a value exactly",
-    remedy: "set allow.lossy.conversions=false to reject such records",
-};
-pub(crate) const OFFSET_DROPPED: Warning = Warning {
-    code: "utc_offset_dropped",
-    message: "the column ignores the UTC offset of a time",
-    remedy: "use a type with time zone, or set db.timezone to the zone of the values",
-};
-pub(crate) const REPEATED_TIME: Warning = Warning {
-    remedy: "this local time occurs twice in db.timezone; use a type with time zone, or set db.timezone=UTC",
-    ..OFFSET_DROPPED
-};
-pub(crate) const KEY_CHANGED: Warning = Warning {
-    code: "key_changed",
-    message: "the column drops a part of a key, so keys that differ only in that part can share a row",
-    remedy: "change the column's type, or set allow.lossy.keys=false to reject such records",
-};
-pub(crate) const CLICKHOUSE_FIELD: Warning = Warning {
-    code: "field_dropped",
-    message: "the table has no column with this field's name",
-    remedy: "add it, or reject such records with clickhouseSettings=input_format_skip_unknown_fields=0",
-};
 pub(crate) const ICEBERG_FIELD: Warning = Warning {
     code: "field_dropped",
     message: "dropped a field without a column",
@@ -62,40 +23,6 @@ pub(crate) const UNIT_CHANGED: Warning = Warning {
     code: "time_unit_changed",
     message: "the field's time unit has changed",
     remedy: "if the column stores integers, convert its existing rows to the new unit",
-};
-
-// Keys in MySQL and MariaDB.
-pub(crate) const KEY_COLLATION: Warning = Warning {
-    code: "key_collation",
-    message: "the column's collation can merge rows with different keys",
-    remedy: "use a binary collation, or set allow.lossy.keys=false",
-};
-pub(crate) const EXACT_DELETES: Warning = Warning {
-    code: "key_collation",
-    message: "deletes match only the exact spelling of a key, although the collation ignores some differences",
-    remedy: "set allow.lossy.keys=true to match by collation",
-};
-pub(crate) const SECONDARY_INDEX: Warning = Warning {
-    code: "secondary_unique_index",
-    message: "an upsert that conflicts in a secondary unique index overwrites that row",
-    remedy: "set allow.lossy.keys=false to reject such records",
-};
-pub(crate) const ROW_OVERWRITTEN: Warning = Warning {
-    code: "row_overwritten",
-    message: "an upsert overwrote the row of a different key, and did not add its own key",
-    remedy: "drop the table's other unique indexes and copy the rows again, or reject such records with allow.lossy.keys=false",
-};
-pub(crate) const KEY_UNCHECKED: Warning = Warning {
-    code: "key_not_checked",
-    message: "an upsert can overwrite a row with a different key",
-    remedy: "set allow.lossy.keys=false to reject such records",
-};
-pub(crate) const KEY_UNREADABLE: Warning =
-    Warning { remedy: "grant SELECT on the column to detect this", ..KEY_UNCHECKED };
-pub(crate) const KEY_NOT_UNIQUE: Warning = Warning {
-    code: "key_not_unique",
-    message: "found no unique index on the key columns, so an upsert can duplicate a row",
-    remedy: "add one, or change pk.fields",
 };
 
 // Records and files.

@@ -2,13 +2,13 @@
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
-use ottla_connect_api::sink::SinkBatch;
+use ottla_connect_api::data::Data;
 use ottla_connect_worker::runtime::Mode;
 use ottla_connectors::clickhouse::ClickHouseSink;
 use ottla_env::task::Runtime;
 use serde_json::json;
 
-use crate::jdbc::sink::{AT, LOSSY, LOSSY_KEYS, STRICT, data, put, row, start};
+use crate::jdbc::sink::{AT, LOSSY, LOSSY_KEYS, data, put, row, start};
 use crate::support::{Node, config, eventually, with_node};
 use crate::systems::clickhouse::ClickHouse;
 use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION};
@@ -20,7 +20,7 @@ const TABLE: &str = "CREATE TABLE orders (id Int64, item LowCardinality(String),
                      ENGINE = MergeTree ORDER BY id SETTINGS non_replicated_deduplication_window = 1000";
 
 async fn produce(node: &Node, ids: std::ops::Range<i32>) {
-    let order = |id| format!(r#"{{"id":{id},"item":"cup","at":"2026-12-22T10:11:12.013Z","unknown":1}}"#);
+    let order = |id| format!(r#"{{"id":{id},"item":"cup","at":"2026-12-22T10:11:12Z"}}"#);
     let orders: Vec<String> = ids.map(order).collect();
     node.produce("orders", &orders.iter().map(String::as_str).collect::<Vec<_>>()).await;
 }
@@ -69,7 +69,7 @@ fn each_record_is_one_row_though_server_and_worker_are_killed() {
         clickhouse.process.restart().await;
         has(&clickhouse, 240).await;
         drop(worker);
-        assert_eq!(clickhouse.run("SELECT DISTINCT item, at FROM orders").await, ["cup\t2026-12-22 10:11:12.013"]);
+        assert_eq!(clickhouse.run("SELECT DISTINCT item, at FROM orders").await, ["cup\t2026-12-22 10:11:12.000"]);
     });
 }
 
@@ -252,9 +252,12 @@ fn values_are_exact_or_rejected_while_the_table_is_altered() {
         let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
         clickhouse.run(&TABLE.replace("ORDER BY id", "ORDER BY tuple()")).await;
         let access = clickhouse.access();
-        let sink = |own| start(&ClickHouseSink, &with_access(&[own, ("replace.null.with.default", "false")], &access));
-        let (mut exact, mut lossy) = (sink(STRICT), sink(LOSSY));
-        assert_eq!(put(&mut exact, vec![row("orders", 0, "int64", json!(AT))]).await, Ok(()));
+        let sink = |own| start(&ClickHouseSink, &with_access(&[own], &access));
+        let (mut exact, mut lossy) = (sink(DEAD_LETTERS[0]), sink(LOSSY));
+        let error = put(&mut exact, vec![row("orders", 0, "int64", json!(AT))]).await.unwrap_err();
+        assert!(error.contains("has no column v"), "{error}");
+        let mut dropping = sink(("clickhouseSettings", "input_format_skip_unknown_fields=1"));
+        assert_eq!(put(&mut dropping, vec![row("orders", 0, "int64", json!(AT))]).await, Ok(()));
         // The last element is whether the stored value differs from the record's.
         let cases = [
             ("DateTime64(3, 'UTC')", "int64", json!(AT + 123), "2026-03-04 15:30:00.123", false),
@@ -266,6 +269,7 @@ fn values_are_exact_or_rejected_while_the_table_is_altered() {
             ("Decimal(9, 2)", "Decimal", json!("1.2300"), "1.23", false),
             ("Decimal(9, 2)", "Decimal", json!("1.2345"), "1.23", true),
             ("Float32", "double", json!(1_234_567.89), "1234567.9", true),
+            ("FixedString(2)", "string", json!("a"), "a\\0", true),
             ("UInt8", "int64", json!(300), "44", true),
             ("DateTime('UTC')", "string", json!("1960-01-01T00:00:00Z"), "1970-01-01 00:00:00", true),
             ("Nullable(String)", "default", json!(null), "\\N", false),
@@ -323,64 +327,86 @@ fn neither_a_rejection_nor_a_new_column_loses_values_of_a_backlog() {
 
 #[test]
 #[ignore = "deep: starts ClickHouse"]
-fn a_rounded_key_is_rejected_only_if_that_can_merge_rows() {
+fn a_rounded_key_needs_its_own_consent() {
     Runtime::new(2).unwrap().block_on(async {
         let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
         let access = clickhouse.access();
         let engines = [
             ("ReplacingMergeTree ORDER BY v", true),
-            ("SummingMergeTree ORDER BY (toDate(v), v)", false),
-            ("ReplacingMergeTree ORDER BY (v, id)", false),
-            ("ReplacingMergeTree ORDER BY (v, uuid)", false),
-            ("ReplacingMergeTree PARTITION BY id ORDER BY v", false),
+            ("SummingMergeTree ORDER BY (toDate(v), v)", true),
             ("ReplacingMergeTree ORDER BY hash", true),
             ("EmbeddedRocksDB PRIMARY KEY v", true),
             ("Buffer(default, t0, 1, 1, 1, 1, 1, 1, 1)", true),
             ("MergeTree ORDER BY v", false),
-            ("ReplacingMergeTree ORDER BY id", false),
             ("ReplacingMergeTree ORDER BY (toDate(v), id)", false),
         ];
-        for (index, (engine, merges)) in engines.into_iter().enumerate() {
-            let table = format!("t{index}");
-            let columns = "id Int64, v DateTime, hash UInt64 DEFAULT cityHash64(v), uuid UUID DEFAULT generateUUIDv4()";
+        let sink = |own: &[(&str, &str)]| start(&ClickHouseSink, &with_access(own, &access));
+        for (index, (engine, is_key)) in engines.into_iter().enumerate() {
+            let (table, columns) = (format!("t{index}"), "id Int64, v DateTime, hash UInt64 DEFAULT cityHash64(v)");
             clickhouse.run(&format!("CREATE TABLE {table} ({columns}) ENGINE = {engine}")).await;
             let records = |id: i64| vec![row(&table, id, "Timestamp", json!(AT + id))];
-            let mut sink = start(&ClickHouseSink, &with_access(&[], &access));
-            put(&mut sink, records(0)).await.unwrap();
-            let task = ottla_env::diagnostic::Diagnostics::default();
-            let error = task.scope(put(&mut sink, records(1))).await.err();
-            // The keys of the last three tables do not depend on fractional seconds.
-            let is_key = index < engines.len() - 3;
-            assert_eq!(task.list().iter().any(|entry| entry.code == "key_changed"), is_key, "{engine}");
-            let mut strict = start(&ClickHouseSink, &with_access(&[(LOSSY_KEYS.0, "false")], &access));
-            assert_eq!(put(&mut strict, records(1)).await.is_err(), is_key, "{engine}");
-            let is_explained = error.map(|error| error.contains("column v") && error.contains(LOSSY_KEYS.0));
-            assert_eq!(is_explained, merges.then_some(true), "{engine}");
-            put(&mut start(&ClickHouseSink, &with_access(&[LOSSY_KEYS], &access)), records(1)).await.unwrap();
-            if engine.contains("MergeTree") && !engine.starts_with("Summing") {
-                clickhouse.run(&format!("OPTIMIZE TABLE {table} FINAL")).await;
-                assert_eq!(clickhouse.run(&format!("SELECT count() FROM {table}")).await == ["1"], merges, "{engine}");
-            }
+            put(&mut sink(&[]), records(0)).await.unwrap();
+            let (needed, other) = if is_key { (LOSSY_KEYS, LOSSY) } else { (LOSSY, LOSSY_KEYS) };
+            let error = put(&mut sink(&[other]), records(1)).await.unwrap_err();
+            assert!(error.contains("column v") && error.contains(needed.0), "{engine}: {error}");
+            put(&mut sink(&[needed]), records(1)).await.unwrap();
+        }
+        clickhouse.run("CREATE TABLE n (id Int64, v Decimal(9, 2)) ENGINE = ReplacingMergeTree ORDER BY v").await;
+        for (key, is_kept) in [("1.10", true), ("1.1", false)] {
+            assert_eq!(put(&mut sink(&[]), vec![row("n", 1, "string", json!(key))]).await.is_ok(), is_kept, "{key}");
         }
     });
 }
 
 #[test]
 #[ignore = "deep: starts ClickHouse"]
-fn versions_that_a_key_expression_replaces_are_only_reported() {
+fn nulls_tombstones_placeholders_and_distant_years_are_not_lost() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
+        let columns = "id Int64, v String DEFAULT 'new', day Date32, __deleted String";
+        clickhouse.run(&format!("CREATE TABLE t ({columns}) ENGINE = MergeTree ORDER BY id")).await;
+        let access = clickhouse.access();
+        let sink = |own: &[(&str, &str)]| start(&ClickHouseSink, &with_access(own, &access));
+        let with = |id, value| {
+            let mut record = row("t", id, "string", json!(""));
+            record.record.value = value;
+            record
+        };
+        for (record, cause) in [
+            (row("t", 1, "default", json!(null)), "make it Nullable"),
+            (row("t", 1, "string", json!("__debezium_unavailable_value")), "REPLICA IDENTITY FULL"),
+            (with(1, Data::NULL), "behavior.on.null.values"),
+        ] {
+            let error = put(&mut sink(&DEAD_LETTERS), vec![record]).await.unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+        put(&mut sink(&[("behavior.on.null.values", "ignore")]), vec![with(1, Data::NULL)]).await.unwrap();
+        assert_eq!(clickhouse.run("SELECT count() FROM t").await, ["0"]);
+
+        let (mut task, marked) = (sink(&[]), || with(1, data(&[("__deleted", "string", json!("true"))])));
+        put(&mut task, vec![marked(), with(1, Data::NULL), marked()]).await.unwrap();
+        put(&mut task, vec![with(1, Data::NULL)]).await.unwrap();
+        assert!(put(&mut task, vec![marked(), with(2, Data::NULL)]).await.is_err());
+
+        // Whether the year is supported depends on the server's version.
+        let written = put(&mut sink(&[]), vec![with(3, data(&[("day", "string", json!("1800-01-01"))]))]).await;
+        let days = clickhouse.run("SELECT DISTINCT day FROM t WHERE __deleted = ''").await;
+        assert_eq!(days, Vec::from_iter(written.ok().map(|()| "1800-01-01")));
+    });
+}
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn only_a_constraint_on_its_own_values_rejects_a_record() {
     Runtime::new(2).unwrap().block_on(async {
         let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
         let access = clickhouse.access();
-        let keys = ["dateTrunc('hour', at)", "toWeek(at)", "toQuarter(at)", "cityHash64(created, toDate(at))", "day"];
-        for (index, key) in keys.into_iter().enumerate() {
-            let (table, columns) = (format!("versions{index}"), "at DateTime, created String, day Date DEFAULT at");
-            let engine = format!("ReplacingMergeTree ORDER BY (created, {key})");
-            clickhouse.run(&format!("CREATE TABLE {table} ({columns}) ENGINE = {engine}")).await;
-            let events = (0..).zip(SAME_SECOND).map(|(offset, at)| event(&table, offset, at, "a")).collect();
-            let task = ottla_env::diagnostic::Diagnostics::default();
-            task.scope(put(&mut start(&ClickHouseSink, &with_access(&[], &access)), events)).await.unwrap();
-            assert!(task.list().iter().any(|entry| entry.code == "key_changed"), "{key}");
-            assert_eq!(clickhouse.run(&format!("SELECT count() FROM {table} FINAL")).await, ["1"], "{key}");
+        for (table, default, expected) in [("derived", "v", Some(vec![1])), ("constant", "0", None)] {
+            let columns = format!("id Int64, v Int64, w Int64 DEFAULT {default}, CONSTRAINT positive CHECK w > 0");
+            clickhouse.run(&format!("CREATE TABLE {table} ({columns}) ENGINE = MergeTree ORDER BY id")).await;
+            let records = [1, 0, 1].map(|value| row(table, 1, "int64", json!(value)));
+            let outcome = start(&ClickHouseSink, &with_access(&DEAD_LETTERS, &access)).put(batch(records)).await;
+            assert_eq!(outcome.ok().map(|progress| places(&progress.rejected)), expected, "{table}");
         }
     });
 }
@@ -396,67 +422,6 @@ const SAME_SECOND: [&str; 2] = ["2026-03-04 10:00:00.1", "2026-03-04 10:00:00"];
 
 #[test]
 #[ignore = "deep: starts ClickHouse"]
-fn keys_collide_exactly_if_the_server_merges_them() {
-    Runtime::new(2).unwrap().block_on(async {
-        let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
-        let access = clickhouse.access();
-        let sink = |own: (&str, &str)| start(&ClickHouseSink, &with_access(&[own], &access));
-        let columns = "at DateTime, created DateTime('Asia/Tokyo'), day Date MATERIALIZED toDate(created), \
-                       brand String, folded String MATERIALIZED lower(brand)";
-        let times = [
-            "2026-03-01 00:00:00",
-            "2026-03-02 10:00:00",
-            "2026-03-08T01:00:00Z",
-            "2026-03-31T14:00:00Z",
-            "2026-03-31T16:00:00Z",
-            "2026-12-27 10:00:00",
-            "2027-01-02 10:00:00",
-            "2027-01-03 10:00:00",
-        ];
-        let keys = [
-            "toYYYYMM(created)",
-            "toYYYYMM(created, 'UTC')",
-            "(toYYYYMM(day), folded)",
-            "toMonday(toDate(created))",
-            "toStartOfWeek(created)", "toYearWeek(created)",
-            "toStartOfQuarter(created)",
-            "day",
-        ];
-        for (index, key) in keys.into_iter().enumerate() {
-            let table = format!("t{index}");
-            clickhouse
-                .run(&format!(
-                    "CREATE TABLE {table} ({columns}) ENGINE = ReplacingMergeTree PARTITION BY {key} ORDER BY at"
-                ))
-                .await;
-            let events = || {
-                (0..).zip(times).map(|(n, time)| event(&table, n, &format!("{}.{n}", SAME_SECOND[1]), time)).collect()
-            };
-            let mut checked = start(&ClickHouseSink, &with_access(&DEAD_LETTERS, &access));
-            let errant = checked.put(SinkBatch::new(events())).await.unwrap().rejected;
-            put(&mut sink(LOSSY_KEYS), events()).await.unwrap();
-            let rows = clickhouse.run(&format!("SELECT uniqExact(_partition_id, at) FROM {table}")).await;
-            assert_eq!(rows, [(times.len() - errant.len()).to_string()], "{key}");
-        }
-        clickhouse.run("CREATE TABLE days (at DateTime, day Date) ENGINE = ReplacingMergeTree PARTITION BY toYYYYMM(day) ORDER BY at").await;
-        for (at, day, collides) in [(0, 0, false), (1, 30, true), (1, 31, false)] {
-            let mut event = event("days", 0, "", "");
-            event.record.value = data(&[("at", "string", json!(SAME_SECOND[at])), ("day", "Date", json!(day))]);
-            assert_eq!(put(&mut sink(SINK[0]), vec![event]).await.is_err(), collides, "{day}");
-        }
-        for (kind, collides) in [("DateTime", true), ("DateTime64(3)", false)] {
-            clickhouse
-                .run(&format!("CREATE OR REPLACE TABLE t (at {kind}) ENGINE = ReplacingMergeTree ORDER BY at"))
-                .await;
-            let events = |times: [&str; 2]| times.map(|at| event("t", 0, at, "")).to_vec();
-            assert_eq!(put(&mut sink(SINK[0]), events(SAME_SECOND)).await.is_err(), collides, "{kind}");
-            put(&mut sink(SINK[0]), events(["2026.10.25 10:00:00", "2026.11.25 10:00:00"])).await.unwrap();
-        }
-    });
-}
-
-#[test]
-#[ignore = "deep: starts ClickHouse"]
 fn a_crash_before_the_dead_letters_are_written_loses_no_record() {
     Runtime::new(2).unwrap().block_on(async {
         let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
@@ -465,11 +430,11 @@ fn a_crash_before_the_dead_letters_are_written_loses_no_record() {
         let sink = |own: (&str, &str)| {
             start(&ClickHouseSink, &with_access(&[&[EXACTLY_ONCE, own][..], &DEAD_LETTERS].concat(), &access))
         };
-        put(&mut sink(("retryCount", "3")), vec![event("t", 0, SAME_SECOND[0], "0")]).await.unwrap();
-        // The second record collides, and the server refuses the third.
-        let values = [("2026-01-01", "1"), (SAME_SECOND[1], "2"), ("2026-01-03", "bad"), ("2026-01-04", "4")];
-        // Like a new worker, the second task does not detect the collision.
-        for allows in ["auto", "true"] {
+        put(&mut sink(("retryCount", "3")), vec![event("t", 0, SAME_SECOND[1], "0")]).await.unwrap();
+        // The second record has a rounded key, and the server refuses the third.
+        let values = [("2026-01-01", "1"), (SAME_SECOND[0], "2"), ("2026-01-03", "bad"), ("2026-01-04", "4")];
+        // The second task would accept that key.
+        for allows in ["false", "true"] {
             let mut task = sink((LOSSY_KEYS.0, allows));
             let events = (1..).zip(values).map(|(offset, (at, value))| event("t", offset, at, value));
             assert_eq!(places(&task.put(batch(events)).await.unwrap().rejected), [1, 2], "{allows}");
@@ -480,7 +445,7 @@ fn a_crash_before_the_dead_letters_are_written_loses_no_record() {
 
 #[test]
 #[ignore = "deep: starts ClickHouse"]
-fn rounded_keys_in_the_targets_of_views_are_reported() {
+fn rounded_keys_in_the_targets_of_views_are_rejected() {
     Runtime::new(2).unwrap().block_on(async {
         let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
         // In its default database, chDB hides the UUIDs that name the inner tables of views.
@@ -496,28 +461,20 @@ fn rounded_keys_in_the_targets_of_views_are_reported() {
             clickhouse.run(statement).await;
         }
         for (view, expected) in [
-            ("TO latest AS SELECT at AS k FROM t", "key_changed"),
-            ("TO latest AS SELECT created AS k FROM t", "key_changed"),
-            ("TO middle AS SELECT at + 1 AS m FROM t", "key_changed"),
-            ("ENGINE = ReplacingMergeTree ORDER BY at AS SELECT * FROM t", "key_changed"),
-            ("ENGINE = ReplacingMergeTree ORDER BY created AS SELECT * FROM t", ""),
-            ("ENGINE = MergeTree ORDER BY at AS SELECT * FROM t", ""),
-            ("TO latest AS SELECT toStartOfHour(at) AS k FROM t", ""),
-            ("TO latest AS SELECT k FROM (SELECT at AS k FROM t)", "key_not_checked"),
+            ("TO latest AS SELECT at AS k FROM t", true),
+            ("TO latest AS SELECT created AS k FROM t", true),
+            ("TO middle AS SELECT at + 1 AS m FROM t", true),
+            ("ENGINE = ReplacingMergeTree ORDER BY at AS SELECT * FROM t", true),
+            ("ENGINE = ReplacingMergeTree ORDER BY created AS SELECT * FROM t", false),
+            ("ENGINE = MergeTree ORDER BY at AS SELECT * FROM t", false),
+            ("TO latest AS SELECT toStartOfHour(at) AS k FROM t", false),
+            ("TO latest AS SELECT k FROM (SELECT at AS k FROM t)", true),
         ] {
             clickhouse.run(&format!("CREATE MATERIALIZED VIEW v {view}")).await;
-            let (task, events) =
-                (ottla_env::diagnostic::Diagnostics::default(), SAME_SECOND.map(|at| event("t", 0, at, at)));
-            task.scope(put(&mut start(&ClickHouseSink, &with_access(&[], &access)), events.to_vec())).await.unwrap();
-            let codes = task
-                .list()
-                .iter()
-                .map(|entry| &*entry.code)
-                .filter(|code| code.starts_with("key_"))
-                .collect::<String>();
-            assert_eq!(codes, expected, "{view}");
-            let mut strict = start(&ClickHouseSink, &with_access(&[(LOSSY_KEYS.0, "false")], &access));
-            assert_eq!(put(&mut strict, events.to_vec()).await.is_err(), expected == "key_changed", "{view}");
+            let events = || SAME_SECOND.map(|at| event("t", 0, at, at)).to_vec();
+            let sink = |own: &[(&str, &str)]| start(&ClickHouseSink, &with_access(own, &access));
+            assert_eq!(put(&mut sink(&[LOSSY]), events()).await.is_err(), expected, "{view}");
+            put(&mut sink(&[LOSSY, LOSSY_KEYS]), events()).await.unwrap();
             clickhouse.run("DROP VIEW v").await;
         }
     });

@@ -7,6 +7,7 @@ mod queries;
 mod rejections;
 pub(crate) mod sink;
 mod source;
+mod unavailable;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_worker::runtime::Mode;

@@ -5,13 +5,11 @@ use serde_json::Value as Json;
 
 use super::client::{Client, literal};
 use super::column::{Column, Columns, split};
-use super::expressions::{exact_routes, generates, key_columns, key_parts};
+use super::expressions::{key_columns, used_columns};
 use super::settings::TableName;
 
 /// The longest chain of tables that is followed, such as `Buffer`, `Distributed` and `ReplacingMergeTree`.
 const MAX_TABLES: usize = 4;
-/// Parts of the names of engines that combine the values of merged rows.
-const AGGREGATING: [&str; 3] = ["Summing", "Aggregating", "Graphite"];
 
 /// What a table engine does with rows that have equal keys.
 #[derive(Debug, PartialEq, Eq)]
@@ -57,11 +55,11 @@ pub(super) fn underlying(table: &TableName, engine: &str, full: &str) -> Option<
     }
 }
 
-/// The name, type, default kind and default expression of each column, and the server's time zone.
+/// The name, type, default kind and default expression of each column.
 pub(super) async fn describe(client: &Client, table: &TableName) -> Result<Vec<Vec<Json>>, DataError> {
     let (database, name) = (literal(&table.database), literal(&table.table));
     let query = format!(
-        "SELECT name, type, default_kind, default_expression, timezone() FROM system.columns \
+        "SELECT name, type, default_kind, default_expression FROM system.columns \
          WHERE database = {database} AND table = {name}"
     );
     client.rows(&query).await
@@ -70,50 +68,64 @@ pub(super) async fn describe(client: &Client, table: &TableName) -> Result<Vec<V
 /// The columns that an insert can set. A table that is missing, or not visible to the user, has none.
 pub(super) async fn columns(client: &Client, table: &TableName) -> Result<Columns, DataError> {
     let rows = describe(client, table).await?;
-    let (key, identity) = merging_key(client, table.clone()).await?;
-    let zone = rows.first().and_then(|row| row.get(4)?.as_str()).unwrap_or_default();
+    let key = merging_key(client, table.clone()).await?;
     let rows: Vec<[&str; 4]> = rows.iter().map(|row| texts(row)).collect();
-    let (keys, mut identity) = (key_columns(&key, &rows), key_parts(&identity, &rows));
-    let mut routes = exact_routes(&key, &rows);
-    let is_computed = |kind: &str| ["MATERIALIZED", "ALIAS"].contains(&kind);
-    // Such a key is known only to the server.
-    if rows
-        .iter()
-        .any(|&[name, _, kind, default]| identity.contains_key(name) && is_computed(kind) && generates(default))
-    {
-        identity.clear();
-    }
-    let stored = rows.iter().filter(|[_, _, kind, _]| !is_computed(kind));
-    let columns = stored.map(|&[name, kind, _, default]| {
-        let (is_key, identity) = (keys.contains(name), identity.remove(name).unwrap_or_default());
-        let zone = kind.split('\'').nth(1).unwrap_or(zone).to_owned();
-        let (routes, is_generated) = (routes.remove(name).unwrap_or_default(), generates(default));
-        (name.to_owned(), Column { is_key, routes, identity, zone, is_generated, ..Column::new(kind) })
-    });
-    Ok(columns.collect())
+    let keys = key_columns(&key, &rows);
+    let stored = rows.iter().filter(|[_, _, kind, _]| !["MATERIALIZED", "ALIAS"].contains(kind));
+    Ok(stored
+        .map(|&[name, kind, ..]| (name.to_owned(), Column { is_key: keys.contains(name), ..Column::new(kind) }))
+        .collect())
 }
 
-/// The key by which rows are merged, and the expressions that are equal if one row replaces another. Both may be empty.
-pub(super) async fn merging_key(client: &Client, mut table: TableName) -> Result<(String, String), DataError> {
+/// The columns of a violated constraint, if a row of JSON has a value for none of them. Otherwise it is empty.
+pub(super) async fn unset_columns(
+    client: &Client,
+    table: &TableName,
+    violation: &str,
+    row: &[u8],
+) -> Result<Vec<String>, DataError> {
+    // The values follow the expression.
+    let expression = violation.split_once("Column values: ").and_then(|(before, _)| before.split_once("Expression: "));
+    let Some((_, expression)) = expression else { return Ok(Vec::new()) };
+    let rows = describe(client, table).await?;
+    let rows: Vec<[&str; 4]> = rows.iter().map(|row| texts(row)).collect();
+    let used = used_columns(expression, &rows);
+    let Ok(Json::Object(fields)) = serde_json::from_str(&String::from_utf8_lossy(row)) else { return Ok(Vec::new()) };
+    let is_set = |name: &&str| {
+        fields
+            .keys()
+            .any(|field| name.split('.').next().is_some_and(|name| name.eq_ignore_ascii_case(field)) || field == name)
+    };
+    Ok(if used.iter().any(is_set) { Vec::new() } else { used.into_iter().map(str::to_owned).collect() })
+}
+
+/// Whether the server limits `Date32` and `DateTime64` to the years 1900 to 2299, and stores the limit beyond them.
+pub(super) async fn clamps_years(client: &Client) -> Result<bool, DataError> {
+    let query = "SELECT toString(toDate32('0001-01-02')), toString(toDateTime64('9999-12-30 00:00:00', 0, 'UTC'))";
+    match client.rows(query).await {
+        Ok(rows) => Ok(rows.concat() != ["0001-01-02", "9999-12-30 00:00:00"]),
+        Err(error) if error.is_retriable() => Err(error),
+        Err(_) => Ok(true),
+    }
+}
+
+/// The key by which rows are merged. It is empty if the table keeps all rows.
+pub(super) async fn merging_key(client: &Client, mut table: TableName) -> Result<String, DataError> {
     for _ in 0..MAX_TABLES {
         let (database, name) = (literal(&table.database), literal(&table.table));
         // The server grants access to system.tables together with system.columns.
         let query = format!(
-            "SELECT engine, engine_full, sorting_key, primary_key, partition_key FROM system.tables \
+            "SELECT engine, engine_full, sorting_key, primary_key FROM system.tables \
              WHERE database = {database} AND name = {name}"
         );
         let rows = client.rows(&query).await?;
-        let text = |index: usize| rows.first().and_then(|row| row.get(index)?.as_str()).unwrap_or_default();
         match rows.first().map_or(Engine::Keeps, |row| Engine::parse(&table.database, texts(row))) {
             Engine::Keeps => break,
-            Engine::Merges(key) if AGGREGATING.iter().any(|name| text(0).contains(name)) => {
-                return Ok((key, String::new()));
-            }
-            Engine::Merges(key) => return Ok((key.clone(), format!("{key},{}", text(4)))),
+            Engine::Merges(key) => return Ok(key),
             Engine::Forwards(next) => table = next,
         }
     }
-    Ok((String::new(), String::new()))
+    Ok(String::new())
 }
 
 #[cfg(test)]

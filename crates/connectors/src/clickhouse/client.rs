@@ -24,20 +24,28 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 const RETRIABLE: [u32; 20] =
     [3, 159, 164, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 279, 285, 286, 319, 425, 439, 999];
 /// Codes of errors that a value causes.
-const OF_ROWS: [u32; 28] = [
-    6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 130, 131, 153, 190, 321, 349, 376, 407, 441, 467, 469, 563,
-    675, 676, 691,
+const OF_ROWS: [u32; 26] = [
+    6, 25, 26, 27, 38, 41, 53, 69, 70, 72, 117, 130, 131, 153, 190, 321, 349, 376, 407, 441, 467, 469, 563, 675, 676,
+    691,
 ];
+/// Codes for an unexpected end of data: that of a row, or of the connection to a shard.
+const END_OF_DATA: [u32; 2] = [32, 33];
 const BAD_ARGUMENTS: u32 = 36;
 /// Codes for an unknown user, and for a wrong or missing password.
 const OF_LOGIN: [u32; 4] = [192, 193, 194, 516];
 /// The setting that identifies an insert. Servers before version 22.2 lack it.
 const TOKEN: &str = "insert_deduplication_token";
-/// Settings of each insert, unless the configuration overrides them or the server lacks them: unknown fields are no
-/// error, dates may have a zone, and the response follows the insert. Without parallel parsing, the number of a bad row
-/// counts from the first row.
-const DEFAULTS: [(&str, &str); 4] = [
-    ("input_format_skip_unknown_fields", "1"),
+pub(super) const SKIP_UNKNOWN: &str = "input_format_skip_unknown_fields";
+pub(super) const NULL_AS_DEFAULT: &str = "input_format_null_as_default";
+/// Like [`SKIP_UNKNOWN`], for the members of an object in a tuple.
+const SKIP_MEMBERS: &str = "input_format_json_ignore_unknown_keys_in_named_tuple";
+/// Settings of each insert, unless the configuration overrides them or the server lacks them: no field is dropped, no
+/// null is replaced, dates may have a zone, and the response follows the insert. Without parallel parsing, the number
+/// of a bad row counts from the first row.
+const DEFAULTS: [(&str, &str); 6] = [
+    (SKIP_UNKNOWN, "0"),
+    (SKIP_MEMBERS, "0"),
+    (NULL_AS_DEFAULT, "0"),
     ("date_time_input_format", "best_effort"),
     ("async_insert", "0"),
     ("input_format_parallel_parsing", "0"),
@@ -45,8 +53,8 @@ const DEFAULTS: [(&str, &str); 4] = [
 /// The settings that delay the response until the rows are stored, each with its names from newest to oldest.
 const WAITS: [&[&str]; 2] = [&["distributed_foreground_insert", "insert_distributed_sync"], &["wait_for_async_insert"]];
 
-/// Classifies an error such as `Code: 27. DB::Exception: …`. `has_rows` tells whether the request was an insert.
-fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
+/// Classifies an error such as `Code: 27. DB::Exception: …`. `rows` is empty unless the request was an insert.
+fn classify(response: &FullResponse, rows: &[u8]) -> LoginError {
     // Some versions write the error in the output format of the query.
     let json: Json = serde_json::from_slice(&response.body).unwrap_or_default();
     let text =
@@ -55,24 +63,35 @@ fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
     let code = text.strip_prefix("Code: ").and_then(|rest| rest.split(['.', ',']).next()?.parse().ok());
     let cause = match code {
         // The text is not shortened, because the number of the row or the name of the view can be at its end.
-        Some(code) if has_rows && is_of_row(code, text) => DataError::invalid_record(text),
-        Some(code) if is_of_view(text) => server_error(RETRIABLE.contains(&code), text),
-        Some(code) => server_error(RETRIABLE.contains(&code), shortened(text)).with_retry_after(response.retry_after),
+        Some(code) if !rows.is_empty() && is_of_row(code, text, rows) => DataError::invalid_record(text),
+        Some(code) if is_of_view(text, rows) => server_error(RETRIABLE.contains(&code), text),
+        Some(code) => server_error(RETRIABLE.contains(&code) || END_OF_DATA.contains(&code), shortened(text))
+            .with_retry_after(response.retry_after),
         // Something between the connector and the server has answered.
         None => retry::http_error(response, format!("ClickHouse returned status {status}: {}", shortened(text))),
     };
     LoginError { cause, is_authentication: code.map_or(status == 401, |code| OF_LOGIN.contains(&code)) }
 }
 
-fn is_of_row(code: u32, text: &str) -> bool {
+fn is_of_row(code: u32, text: &str, rows: &[u8]) -> bool {
     // Without the number of a row, BAD_ARGUMENTS can also concern a setting.
-    !is_of_view(text) && (OF_ROWS.contains(&code) || code == BAD_ARGUMENTS && text.contains("(at row "))
+    let needs_row = code == BAD_ARGUMENTS || END_OF_DATA.contains(&code);
+    !is_of_view(text, rows) && (OF_ROWS.contains(&code) || needs_row && context(text, "(at row ", rows).is_some())
 }
 
 /// Whether the server's message says that a materialized view has failed. The table can then already have the rows.
-pub(super) fn is_of_view(text: &str) -> bool {
-    // A quoted value precedes the context that the server adds.
-    text.rfind("while pushing to view") > text.rfind("(at row ")
+pub(super) fn is_of_view(text: &str, rows: &[u8]) -> bool {
+    context(text, "while pushing to view", rows) > context(text, "(at row ", rows)
+}
+
+/// The position of a phrase that the server has added to a message. If the rows contain the phrase too, it counts only
+/// after the last quoted value.
+fn context(text: &str, phrase: &str, rows: &[u8]) -> Option<usize> {
+    text.rfind(phrase).filter(|position| !contains(rows, phrase) || Some(*position) > text.rfind('\''))
+}
+
+pub(super) fn contains(rows: &[u8], phrase: &str) -> bool {
+    rows.windows(phrase.len()).any(|part| part == phrase.as_bytes())
 }
 
 /// The part of a server's message that an error shows.
@@ -119,18 +138,17 @@ impl Client {
         body: Bytes,
         timeout: Duration,
     ) -> Result<FullResponse, LoginError> {
-        let has_rows = !body.is_empty();
         let mut target = format!("/?query={}", path_segment(query));
         for (name, value) in settings {
             target.extend(["&", &path_segment(name), "=", &path_segment(value)]);
         }
-        let request = Request::builder().method(Method::POST).uri(target).body(body);
+        let request = Request::builder().method(Method::POST).uri(target).body(body.clone());
         let request = request.map_err(DataError::needs_operator)?;
         let response = self.settings.http.request_full(request, timeout).await;
         let response = response.map_err(|error| DataError::from(error).context("ClickHouse cannot be reached"))?;
         // An insert has no result. A body is an error that followed the status, or the page of a proxy.
-        if response.status != 200 || has_rows && !response.body.trim_ascii().is_empty() {
-            return Err(classify(&response, has_rows));
+        if response.status != 200 || !body.is_empty() && !response.body.trim_ascii().is_empty() {
+            return Err(classify(&response, &body));
         }
         Ok(response)
     }
@@ -167,7 +185,7 @@ impl Client {
         // A query can fail after status 200 has been sent.
         let is_complete = result.get("exception").is_none();
         let rows = result.get_mut("data").and_then(|rows| serde_json::from_value(rows.take()).ok());
-        rows.filter(|_| is_complete).ok_or_else(|| classify(&answer, false).cause)
+        rows.filter(|_| is_complete).ok_or_else(|| classify(&answer, &[]).cause)
     }
 
     /// The settings for inserts that this server supports. Fails if `exactlyOnce` needs one that it lacks.
@@ -177,6 +195,9 @@ impl Client {
         }
         let mut wanted = BTreeMap::from(DEFAULTS);
         wanted.insert(TOKEN, "");
+        if self.settings.enables(SKIP_UNKNOWN) {
+            wanted.remove(SKIP_MEMBERS);
+        }
         let names = wanted.keys().copied().chain(WAITS.concat()).map(literal).collect::<Vec<_>>().join(", ");
         let query = format!("SELECT name FROM system.settings WHERE name IN ({names})");
         let known = self.rows(&query).await?.concat();
@@ -270,15 +291,18 @@ mod tests {
             (400, "Code: 376. DB::Exception: Cannot parse uuid", InvalidRecord, false),
             (500, "Code: 407. DB::Exception: Decimal math overflow", InvalidRecord, false),
             (500, "Code: 243. DB::Exception: Cannot reserve 1 MiB", Retriable, false),
+            (500, "Code: 32. DB::Exception: Attempt to read after eof", Retriable, false),
+            (400, "Code: 33. DB::Exception: Unexpected end of stream: (at row 2)", InvalidRecord, false),
+            (500, "Code: 469. DB::Exception: Column values: v = 'while pushing to view'", InvalidRecord, false),
             (429, "", Retriable, false),
             (200, r#"{"data": [], "exception": "Code: 999. Session expired"}"#, Retriable, false),
         ] {
-            let error = classify(&response(status, body), true);
+            let error = classify(&response(status, body), b"while pushing to view (at row 1)");
             assert_eq!((error.cause.class, error.is_authentication), (class, is_authentication), "{body}");
-            assert!(!classify(&response(status, body), false).cause.is_invalid_record(), "{body}");
+            assert!(!classify(&response(status, body), &[]).cause.is_invalid_record(), "{body}");
         }
         let long = format!("Code: 27. {} (at row 123)", "x".repeat(SHOWN));
-        assert_eq!(classify(&response(400, &long), true).cause.message, long);
+        assert_eq!(classify(&response(400, &long), b"{}").cause.message, long);
     }
 
     /// A server whose version can change.

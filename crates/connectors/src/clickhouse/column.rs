@@ -1,19 +1,21 @@
 //! [`Form`]: how numbers, dates and times are written for a column type.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 
 use jiff::civil::DateTime;
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{DAY_MS, Decimal, Logical, Moment, Schema, Value};
 
-use crate::database::precision::Precision;
+use crate::database::precision::{Precision, is_canonical_uuid};
 
 /// How deeply types are parsed: more than any value that the sink accepts, with `Nullable` at each level.
 const MAX_DEPTH: usize = 2 * super::row::MAX_DEPTH + 2;
 /// Nanoseconds in a second.
 const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = DAY_MS as i128 * 1_000_000;
+/// The years 1900 to 2299.
+const CLAMPED: Range<i128> = -25_567 * DAY..120_530 * DAY;
 
 /// The columns of a table.
 pub(super) type Columns = BTreeMap<String, Column>;
@@ -25,40 +27,21 @@ pub(super) struct Column {
     pub(super) form: Form,
     /// Whether the table merges rows by a key that may depend on the exact value.
     pub(super) is_key: bool,
-    /// The key contains the whole value if a record omits all `DEFAULT` columns in one of these lists.
-    pub(super) routes: Vec<Vec<String>>,
-    /// If the table replaces rows, the parts of the value that its key and its partition key depend on.
-    pub(super) identity: BTreeSet<Part>,
-    /// The time zone of a time column.
-    pub(super) zone: String,
-    /// Whether the default can differ between equal records, like `generateUUIDv4()`.
-    pub(super) is_generated: bool,
-}
-
-/// What an expression uses of a value.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Part {
-    Whole,
-    /// A calendar period as a `strftime` format, and a time zone that overrides the column's.
-    Period(&'static str, Option<String>),
 }
 
 impl Column {
     pub(super) fn new(declared: &str) -> Self {
-        Self {
-            declared: declared.to_owned(),
-            form: Form::of(declared),
-            is_key: false,
-            routes: Vec::new(),
-            identity: BTreeSet::new(),
-            zone: String::new(),
-            is_generated: false,
-        }
+        Self { declared: declared.to_owned(), form: Form::of(declared), is_key: false }
     }
 
     pub(super) fn is_nullable(&self) -> bool {
-        let kind = self.declared.trim_start_matches("LowCardinality(");
-        ["Nullable", "Dynamic", "Variant"].iter().any(|name| kind.starts_with(name))
+        let mut kind = self.declared.as_str();
+        if let Some(arguments) = kind.strip_prefix("SimpleAggregateFunction(") {
+            kind = split(arguments, ',').last().unwrap_or_default();
+        }
+        ["Nullable", "Dynamic", "Variant"]
+            .iter()
+            .any(|name| kind.trim_start_matches("LowCardinality(").starts_with(name))
     }
 }
 
@@ -75,6 +58,9 @@ pub(super) enum Form {
     Float(Precision),
     /// With the scale.
     Decimal(i32),
+    /// With the number of bytes.
+    FixedString(usize),
+    Uuid,
     /// An array or a map, with the form of its values.
     Collection(Box<Form>),
     /// The elements, whose names may be empty.
@@ -122,6 +108,10 @@ impl Form {
             "Array" | "Map" => Self::Collection(Box::new(Self::parse(arguments.last().unwrap_or_default(), depth + 1))),
             "Tuple" => Self::Tuple(arguments.map(element).collect()),
             "Nested" => Self::Collection(Box::new(Self::Tuple(arguments.map(element).collect()))),
+            "FixedString" => {
+                arguments.next().and_then(|bytes| bytes.parse().ok()).map_or(Self::Text, Self::FixedString)
+            }
+            "UUID" => Self::Uuid,
             "Date" => Self::Date,
             "Date32" => Self::Date32,
             "DateTime" => Self::DateTime,
@@ -164,7 +154,15 @@ impl Form {
             (Self::Integer(_) | Self::Float(_), ..) => return None,
             (_, Some(Logical::Timestamp), _) => 1_000_000,
             (_, Some(Logical::Date), _) => DAY,
-            (Self::Text | Self::Decimal(_) | Self::Collection(_) | Self::Tuple(_), ..) => return None,
+            (
+                Self::Text
+                | Self::FixedString(_)
+                | Self::Uuid
+                | Self::Decimal(_)
+                | Self::Collection(_)
+                | Self::Tuple(_),
+                ..,
+            ) => return None,
             (_, _, Some("Timestamp")) => 1_000_000,
             (_, _, Some("MicroTimestamp")) => 1_000,
             (_, _, Some("NanoTimestamp")) => 1,
@@ -196,27 +194,58 @@ impl Form {
             Self::Integer(_) => Precision::Scale(0),
             Self::Decimal(scale) => Precision::Scale(*scale),
             Self::Float(precision) => *precision,
-            Self::Collection(_) | Self::Tuple(_) | Self::Text => return None,
+            Self::Collection(_) | Self::Tuple(_) | Self::FixedString(_) | Self::Uuid | Self::Text => return None,
         })
     }
 
-    /// Whether the server would wrap an integer around, or clamp a date in a string.
-    pub(super) fn overflows(&self, schema: Option<&Schema>, value: &Value) -> bool {
+    /// Whether the column returns a value unchanged. Values that it cannot parse are left to the server.
+    pub(super) fn keeps(&self, schema: Option<&Schema>, value: &Value) -> bool {
         match (self, value) {
-            (Self::Integer(range), _) => integer(schema, value).is_some_and(|number| !range.contains(&number)),
+            // The server pads a shorter value with zero bytes.
+            (Self::FixedString(length), Value::String(text)) => text.len() >= *length,
+            (Self::FixedString(length), Value::Bytes(bytes)) => bytes.len() >= *length,
+            // The server reads a string without digits as zero.
+            (Self::Integer(_) | Self::Decimal(_) | Self::Float(_), Value::String(text))
+                if ["", "-", "+", "."].contains(&text.as_str()) =>
+            {
+                false
+            }
+            _ => self.precision().is_none_or(|precision| precision.keeps(schema, value)),
+        }
+    }
+
+    /// Whether no other value that the column keeps is the same key.
+    pub(super) fn is_unique(&self, value: &Value) -> bool {
+        match (self.precision(), value) {
+            (Some(precision), Value::String(text)) => precision.is_key_text(text),
+            (Some(precision), Value::Float64(number)) => precision.is_key_double(*number),
+            (Some(precision), Value::Int32(number)) => precision.is_key_integer((*number).into()),
+            (Some(precision), Value::Int64(number)) => precision.is_key_integer(*number),
+            (None, Value::String(text)) if *self == Self::Uuid => is_canonical_uuid(text),
+            _ => true,
+        }
+    }
+
+    /// Whether the server would wrap an integer around, or store the nearest time that it supports.
+    pub(super) fn overflows(&self, schema: Option<&Schema>, value: &Value, clamps_years: bool) -> bool {
+        let nanos = match (self, value) {
+            (Self::Integer(range), _) => return integer(schema, value).is_some_and(|number| !range.contains(&number)),
             // All of these types support the years 1971 to 2105.
-            (Self::Date | Self::DateTime | Self::DateTime64(_), Value::String(text))
+            (Self::Date | Self::Date32 | Self::DateTime | Self::DateTime64(_), Value::String(text))
                 if !("1971".."2106").contains(&text.as_str()) =>
             {
                 let local = || {
                     let time: DateTime = text.trim_end_matches('Z').parse().ok()?;
                     Some(time.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0)).as_nanos())
                 };
-                let nanos = text.parse().ok().map(jiff::Timestamp::as_nanosecond).or_else(local);
-                nanos.is_some_and(|nanos| !self.time_range().contains(&nanos))
+                text.parse().ok().map(jiff::Timestamp::as_nanosecond).or_else(local)
             }
-            _ => false,
-        }
+            (Self::Date32 | Self::DateTime64(_), Value::Int32(_) | Value::Int64(_)) if clamps_years => {
+                integer(schema, value).zip(self.unit(schema)).map(|(number, unit)| number * unit)
+            }
+            _ => None,
+        };
+        nanos.is_some_and(|nanos| !self.time_range().contains(&nanos) || clamps_years && !CLAMPED.contains(&nanos))
     }
 
     /// The text for an integer that is a date or a time. Server versions disagree on the unit of a bare number.

@@ -9,7 +9,6 @@ mod catalog;
 mod client;
 mod column;
 mod expressions;
-mod keys;
 mod properties;
 mod rejections;
 mod row;
@@ -24,6 +23,7 @@ use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
+use crate::database::conversions::removed_values;
 use crate::login;
 use client::Client;
 use settings::Settings;
@@ -55,7 +55,7 @@ impl Plugin for ClickHouseSink {
     }
 
     fn check(&self, config: &Config) -> Vec<InvalidConfig> {
-        config.check_together(properties::ALL, Settings::new)
+        [removed_values(config), config.check_together(properties::ALL, Settings::new)].concat()
     }
 
     fn login<'a>(&'a self, config: &'a Config) -> Work<'a, Vec<InvalidConfig>> {

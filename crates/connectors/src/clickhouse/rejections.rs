@@ -1,6 +1,6 @@
 //! [`Rejections`]: the offsets that inserts have omitted, and whose dead letters may not have been written.
 //!
-//! A rejection can depend on the worker's memory or on the server, so a new task cannot repeat the decision.
+//! A rejection can depend on the table at that time, so a new task cannot repeat the decision.
 
 use std::collections::BTreeMap;
 

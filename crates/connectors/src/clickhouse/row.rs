@@ -1,15 +1,11 @@
 //! [`write()`]: a record as a row of JSON, in the forms that the columns of a table take.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-
 use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Data, Decimal, Logical, Schema, Type, Value, java_text};
 
-use super::column::{Column, Columns, Form};
-use crate::database::conversions::{Conversions, Destination, Loss};
-use crate::database::precision::Precision;
-use crate::warnings;
+use super::client::{NULL_AS_DEFAULT, SKIP_UNKNOWN};
+use super::column::{Columns, Form};
+use crate::database::conversions::{Conversions, Destination};
 
 /// How deeply values contain each other at most.
 pub(super) const MAX_DEPTH: usize = 100;
@@ -20,8 +16,12 @@ pub(super) struct Table<'t> {
     pub(super) name: &'t str,
     pub(super) columns: &'t Columns,
     pub(super) conversions: &'t Conversions,
-    /// The fields without a column so far, each with the column whose name differs only by case.
-    pub(super) unknown: RefCell<BTreeMap<String, Option<&'t Column>>>,
+    /// Whether the user has chosen to drop fields without a column.
+    pub(super) drops_fields: bool,
+    /// Whether the user has chosen to store a column's default instead of null.
+    pub(super) replaces_null: bool,
+    /// See [`super::catalog::clamps_years`].
+    pub(super) clamps_years: bool,
 }
 
 impl Table<'_> {
@@ -32,46 +32,83 @@ impl Table<'_> {
         // Depending on its version and settings, the server ignores case.
         let similar =
             || self.columns.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, column)| column);
-        let column = self.columns.get(name).or_else(|| {
-            to.warn(warnings::CLICKHOUSE_FIELD);
-            let mut unknown = self.unknown.borrow_mut();
-            unknown.get(name).copied().unwrap_or_else(|| *unknown.entry(name.to_owned()).or_insert_with(similar))
-        });
+        let column = self.columns.get(name).or_else(similar);
+        // The server stores the members of an object in the columns of a flattened `Nested`.
+        let is_nested =
+            || self.columns.keys().any(|known| known.strip_prefix(name).is_some_and(|rest| rest.starts_with('.')));
         to.is_key = column.is_some_and(|column| column.is_key);
         let member = match (column, member) {
-            (Some(column), Value::Null) if !column.is_nullable() => {
-                to.warn(warnings::COLUMN_DEFAULT);
-                member
+            (Some(column), Value::Null) if !column.is_nullable() && !self.replaces_null => {
+                return Err(DataError::new(format!(
+                    "table {}, column {name} ({}): the column cannot store null: make it Nullable, or add \
+                     {NULL_AS_DEFAULT}=1 to clickhouseSettings to store its default",
+                    self.name, column.declared
+                )));
+            }
+            (None, _) if !self.drops_fields && !is_nested() => {
+                return Err(DataError::new(format!(
+                    "table {} has no column {name}: add it with ALTER TABLE, or add {SKIP_UNKNOWN}=1 to \
+                     clickhouseSettings to drop the field",
+                    self.name
+                )));
             }
             // A time column that is added during the insert would read the integer in the wrong unit.
             (None, Value::Int32(_) | Value::Int64(_)) => &Value::Null,
             _ => member,
         };
+        let to = Target { column: to, clamps_years: self.clamps_years };
         value(out, schema, member, column.map_or(&Form::Text, |column| &column.form), to, 1).map_err(|cause| {
             let kind = column.map_or("missing", |column| &column.declared);
             DataError::new(format!("table {}, column {name} ({kind}): {cause}", self.name))
         })
     }
+
+    /// Fails if a field has another time unit than in the previous record, and its column stores the bare integers.
+    pub(super) fn check_units(&self, data: &Data) -> Result<(), DataError> {
+        let has_unit = |field: &str| {
+            self.columns.get(field).is_none_or(|column| {
+                matches!(column.form, Form::Date | Form::Date32 | Form::DateTime | Form::DateTime64(_))
+            })
+        };
+        self.conversions.check_units(self.name, data.schema.as_ref().filter(|_| data.value != Value::Null), has_unit)
+    }
+}
+
+/// Where a value is written.
+#[derive(Clone, Copy)]
+struct Target<'t> {
+    column: Destination<'t>,
+    clamps_years: bool,
 }
 
 /// Checks that a column stores a value unchanged.
-fn check(form: &Form, schema: Option<&Schema>, value: &Value, to: Destination<'_>) -> Result<(), DataError> {
-    match form.precision() {
-        None => Ok(()),
-        _ if form.overflows(schema, value) => {
-            to.lose("the value is out of range: change the column's type with ALTER TABLE")
+fn check(form: &Form, schema: Option<&Schema>, value: &Value, to: Target<'_>) -> Result<(), DataError> {
+    let cause = match form {
+        Form::Text => return Ok(()),
+        _ if form.overflows(schema, value, to.clamps_years) => "the value is out of range",
+        _ if !form.keeps(schema, value) => "the column cannot store the value exactly",
+        _ if to.column.is_key && !form.is_unique(value) => "the column returns the key in another notation",
+        _ => return Ok(()),
+    };
+    to.column.lose(format_args!("{cause}: change the column's type with ALTER TABLE"))
+}
+
+/// The field that the server stores in a column.
+pub(super) fn field<'r>(row: &'r Data, column: &str) -> Option<(Option<&'r Schema>, &'r Value)> {
+    find(row, |name| name == column).or_else(|| find(row, |name| name.eq_ignore_ascii_case(column)))
+}
+
+fn find(row: &Data, has_name: impl Fn(&str) -> bool) -> Option<(Option<&Schema>, &Value)> {
+    match (&row.value, row.schema.as_deref().map(|schema| &schema.kind)) {
+        (Value::Struct(values), Some(Type::Struct(fields))) => {
+            let (field, value) = fields.iter().zip(values).find(|(field, _)| has_name(&field.name))?;
+            Some((Some(&*field.schema), value))
         }
-        Some(precision) if precision.keeps(schema, value) => Ok(()),
-        Some(precision) if precision.nearly_keeps(schema, value) => {
-            to.adjust(warnings::DIGITS_DROPPED, Loss::KeyDetail)
+        (Value::Map(entries), kind) => {
+            let (_, value) = entries.iter().find(|(name, _)| matches!(name, Value::String(name) if has_name(name)))?;
+            Some((if let Some(Type::Map(_, values)) = kind { Some(&**values) } else { None }, value))
         }
-        // Without a schema, only the column declares a precision. Logs are commonly stored in whole seconds this way.
-        Some(Precision::Second(_)) if schema.is_none() => to.adjust(warnings::DIGITS_DROPPED, Loss::KeyDetail),
-        Some(precision) if precision.only_rounds(value) && to.is_key && !to.rejects_key(Loss::KeyRounding) => {
-            to.adjust(warnings::VALUE_ROUNDED, Loss::KeyRounding)
-        }
-        Some(precision) if precision.only_rounds(value) && to.accepts_rounding() => Ok(()),
-        Some(_) => to.lose("the column cannot store the value exactly: change its type with ALTER TABLE"),
+        _ => None,
     }
 }
 
@@ -80,7 +117,6 @@ fn check(form: &Form, schema: Option<&Schema>, value: &Value, to: Destination<'_
 /// # Errors
 /// When the value is no object.
 pub(super) fn write(out: &mut Vec<u8>, table: &Table<'_>, data: &Data) -> Result<bool, DataError> {
-    table.conversions.observe(table.name, data.schema.as_ref());
     match (&data.value, data.schema.as_deref().map(|schema| &schema.kind)) {
         (Value::Null, _) => return Ok(false),
         (Value::Struct(values), Some(Type::Struct(fields))) => {
@@ -130,13 +166,13 @@ fn value(
     schema: Option<&Schema>,
     value: &Value,
     form: &Form,
-    to: Destination<'_>,
+    to: Target<'_>,
     depth: usize,
 ) -> Result<(), DataError> {
     if depth > MAX_DEPTH {
         return Err(DataError::new("the record value is nested too deeply"));
     }
-    let value = to.or_default(schema, value);
+    let value = to.column.or_default(schema, value);
     check(form, schema, value, to)?;
     let member = |out: &mut Vec<u8>, name: &str, schema: Option<&Schema>, member: &Value| {
         self::value(out, schema, member, form.member(name), to, depth + 1)
@@ -217,12 +253,20 @@ mod tests {
     use bytes::Bytes;
     use ottla_connect_api::data::Field;
 
+    use super::super::column::Column;
     use super::*;
 
     fn write(out: &mut Vec<u8>, columns: &Columns, data: &Data) -> Result<bool, DataError> {
         super::write(
             out,
-            &Table { name: "t", columns, conversions: &Conversions::default(), unknown: RefCell::default() },
+            &Table {
+                name: "t",
+                columns,
+                conversions: &Conversions::default(),
+                drops_fields: true,
+                replaces_null: false,
+                clamps_years: false,
+            },
             data,
         )
     }

@@ -1,7 +1,6 @@
 //! [`Settings`]: what the properties ask for.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
@@ -36,8 +35,6 @@ pub(super) struct StateTable {
 #[derive(Debug, Clone)]
 pub(super) struct Settings {
     pub(super) http: HttpClient,
-    /// A hash of the address, which distinguishes tables with the same name.
-    pub(super) server_id: u64,
     database: String,
     pub(super) timeout: Duration,
     pub(super) insert_timeout: Duration,
@@ -50,6 +47,7 @@ pub(super) struct Settings {
     split: Option<String>,
     /// Whether records without a table are dropped.
     pub(super) drops_without_table: bool,
+    pub(super) ignores_tombstones: bool,
     /// Set if each record becomes one row.
     pub(super) state: Option<StateTable>,
     /// Whether records that are refused are skipped.
@@ -95,7 +93,6 @@ impl Settings {
         let queue = config.0.get("errors.deadletterqueue.topic.name");
         Ok(Self {
             http,
-            server_id: BuildHasherDefault::<DefaultHasher>::default().hash_one(&url),
             database,
             timeout: Duration::from_secs(config.int(&keys::TIMEOUT)?.unsigned_abs().into()),
             insert_timeout: Duration::from_millis(config.long(&keys::INSERT_TIMEOUT)?.unsigned_abs()),
@@ -104,11 +101,17 @@ impl Settings {
             tables: pairs(config, &keys::TABLES)?,
             split: splits.then_some(split),
             drops_without_table: config.boolean(&keys::MISSING_TABLES)?,
+            ignores_tombstones: config.string(&keys::TOMBSTONES)?.eq_ignore_ascii_case("ignore"),
             state: config.boolean(&keys::EXACTLY_ONCE).unwrap_or_default().then_some(state),
             conversions: Conversions::new(config)?,
             is_tolerant,
             has_dead_letters: is_tolerant && queue.is_some_and(|topic| !topic.trim().is_empty()),
         })
+    }
+
+    /// Whether `clickhouseSettings` enables a setting.
+    pub(super) fn enables(&self, setting: &str) -> bool {
+        self.of_inserts.get(setting).is_some_and(|value| value == "1" || value.eq_ignore_ascii_case("true"))
     }
 
     /// The table of a topic.

@@ -9,21 +9,22 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_connect_api::connector::{Errant, Offsets, SinkRecord};
+use ottla_connect_api::data::{Record, Value};
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use super::catalog;
-use super::client::{Client, is_of_view, shortened};
+use super::client::{Client, NULL_AS_DEFAULT, SKIP_UNKNOWN, contains, is_of_view, shortened};
 use super::column::Columns;
-use super::keys::KeyCheck;
 use super::rejections::Rejections;
-use super::row::{Table, write};
+use super::row::{Table, field, write};
 use super::settings::{Settings, TableName};
 use super::state::{Place, Range, State, States, unique_token};
 use super::views::{self, ViewKey};
-use crate::warnings;
+use crate::{unavailable, warnings};
 
 /// How long the definitions of views are cached, because reading them takes several queries for each view.
 const VIEWS_TTL_MS: i64 = 60_000;
@@ -86,6 +87,10 @@ pub(super) struct ClickHouseTask {
     columns: BTreeMap<TableName, Arc<Columns>>,
     /// With their expiry times on the monotonic clock.
     view_keys: BTreeMap<TableName, (i64, Vec<ViewKey>)>,
+    /// See [`catalog::clamps_years`]. It is read for the first table with a column that it can affect.
+    clamps_years: Option<bool>,
+    /// The key of a partition's last record, if that marks its row as deleted.
+    deleted: BTreeMap<Place, Value>,
     errant: Vec<(u64, DataError)>,
     /// The number of the next record.
     next: u64,
@@ -105,6 +110,12 @@ fn bad_row(cause: &str, rows: usize) -> Option<usize> {
     let digits = rest.split(|letter: char| !letter.is_ascii_digit()).next()?;
     let place = digits.parse::<usize>().ok()?.checked_sub(1)?;
     (place < rows).then_some(place)
+}
+
+/// The key of a row that `ExtractNewRecordState` has marked as deleted. A tombstone after it adds nothing.
+fn deleted_key(record: &Record) -> Option<&Value> {
+    let (_, mark) = field(&record.value, "__deleted")?;
+    matches!(mark, Value::String(text) if text == "true").then_some(&record.key.value)
 }
 
 impl Batch {
@@ -133,6 +144,8 @@ impl ClickHouseTask {
             received: BTreeSet::new(),
             columns: BTreeMap::new(),
             view_keys: BTreeMap::new(),
+            clamps_years: None,
+            deleted: BTreeMap::new(),
             errant: Vec::new(),
             next: 0,
             remembered: 0,
@@ -153,9 +166,14 @@ impl ClickHouseTask {
             return Ok(None);
         }
         if !self.view_keys.contains_key(table) {
-            let (keys, may_cache) = views::keys(&self.client, table).await;
-            let expiry_ms = time::monotonic_ms() + if may_cache { VIEWS_TTL_MS } else { 0 };
-            self.view_keys.insert(table.clone(), (expiry_ms, keys));
+            let keys = views::keys(&self.client, table).await?;
+            self.view_keys.insert(table.clone(), (time::monotonic_ms() + VIEWS_TTL_MS, keys));
+        }
+        let may_clamp = || {
+            columns.values().any(|column| ["Date32", "DateTime64"].iter().any(|name| column.declared.contains(name)))
+        };
+        if self.clamps_years.is_none() && may_clamp() {
+            self.clamps_years = Some(catalog::clamps_years(&self.client).await?);
         }
         let columns = Arc::new(columns);
         self.columns.insert(table.clone(), Arc::clone(&columns));
@@ -169,26 +187,41 @@ impl ClickHouseTask {
         target: &TableName,
         columns: &Columns,
         records: &[(u64, SinkRecord)],
-    ) -> Vec<Row> {
+    ) -> Result<Vec<Row>, SinkError> {
         let name = format!("{}.{}", target.database, target.table);
-        let table =
-            Table { name: &name, columns, conversions: &self.settings.conversions, unknown: Default::default() };
-        let keys =
-            KeyCheck::new(self.settings.server_id, &name, columns).filter(|_| table.conversions.checks_collisions());
+        let table = Table {
+            name: &name,
+            columns,
+            conversions: &self.settings.conversions,
+            drops_fields: self.settings.enables(SKIP_UNKNOWN),
+            replaces_null: self.settings.enables(NULL_AS_DEFAULT),
+            clamps_years: self.clamps_years == Some(true),
+        };
         let view_keys = self.view_keys.get(target).map(|(_, keys)| keys.as_slice()).unwrap_or_default();
         let mut rows = Vec::with_capacity(records.len());
+        let (deleted, mut previous) = (self.deleted.remove(place), None);
         for &(number, SinkRecord { ref record, offset, .. }) in records {
+            // A restarted task would not know the earlier unit.
+            table.check_units(&record.value).map_err(SinkError::Permanent)?;
             let mut line = Vec::new();
+            let before = previous.replace(record);
+            let is_deleted = || before.map_or(deleted.as_ref(), deleted_key) == Some(&record.key.value);
             let written = match self.partitions.get(place) {
                 Some(partition) if offset <= partition.state.range.last && partition.rejections.contains(offset) => {
                     Err(DataError::new(format!("table {name}: the record was rejected before the task restarted")))
                 }
-                _ => write(&mut line, &table, &record.value),
+                _ if record.value.value == Value::Null && !self.settings.ignores_tombstones && !is_deleted() => {
+                    Err(DataError::new(format!(
+                        "table {name}: the record is a tombstone, and the connector cannot delete rows: mark deleted \
+                         rows with delete.tombstone.handling.mode=rewrite in ExtractNewRecordState, or set \
+                         behavior.on.null.values=ignore"
+                    )))
+                }
+                _ => unavailable::check(record).and_then(|()| write(&mut line, &table, &record.value)),
             };
             let written = written.and_then(|has_row| {
                 if has_row {
                     view_keys.iter().try_for_each(|key| key.check(&table, &record.value))?;
-                    keys.as_ref().map_or(Ok(()), |keys| keys.check(&record.value))?;
                 }
                 Ok(has_row)
             });
@@ -209,7 +242,8 @@ impl ClickHouseTask {
                 }
             }
         }
-        rows
+        self.deleted.extend(previous.and_then(deleted_key).map(|key| (place.clone(), key.clone())));
+        Ok(rows)
     }
 
     /// With `exactlyOnce`, reads the state of a new partition whose next record has the offset `next`.
@@ -232,12 +266,12 @@ impl ClickHouseTask {
         let table = self.settings.table(&place.0);
         let first = records.first().map_or(-1, |(_, record)| record.offset);
         let last = records.last().map_or(-1, |(_, record)| record.offset);
-        let Some(columns) = self.columns(&table).await? else {
+        let Some(columns) = self.columns(&table).await.map_err(SinkError::Retriable)? else {
             warnings::TABLE_MISSING.report_many(&format!("{}.{}", table.database, table.table), records.len() as u64);
             return Ok(());
         };
-        self.load(place, &table, first).await?;
-        let rows = self.rows(place, &table, &columns, &records);
+        self.load(place, &table, first).await.map_err(SinkError::Retriable)?;
+        let rows = self.rows(place, &table, &columns, &records)?;
         if self.states.is_some() {
             // The task fails. Repeating an insert without the remaining rows would mark them as inserted.
             if !self.errant.is_empty() && !self.settings.is_tolerant {
@@ -305,9 +339,10 @@ impl ClickHouseTask {
             // Without a state, offsets do not identify records: topics can be merged by a transformation, or recreated.
             let token = self.partitions.get(place).map_or_else(unique_token, |partition| partition.state.token());
             let lines: Vec<&[u8]> = batch.rows.iter().map(|row| row.line.as_slice()).collect();
-            let inserted = match lines.is_empty() {
+            let body = Bytes::from(lines.concat());
+            let inserted = match body.is_empty() {
                 true => Ok(()),
-                false => self.client.insert(table, &token, lines.concat().into()).await,
+                false => self.client.insert(table, &token, body.clone()).await,
             };
             let cause = match inserted {
                 Ok(()) => {
@@ -316,7 +351,7 @@ impl ClickHouseTask {
                 }
                 Err(error) if error.is_invalid_record() => error.message,
                 // Each automatic restart would insert the rows into the table again.
-                Err(error) if !error.is_retriable() && is_of_view(&error.message) => {
+                Err(error) if !error.is_retriable() && is_of_view(&error.message, &body) => {
                     return Err(SinkError::Permanent(error));
                 }
                 Err(error) => {
@@ -327,8 +362,12 @@ impl ClickHouseTask {
             // Others may have changed the table.
             self.columns.remove(table);
             let count = batch.rows.len();
-            match bad_row(&cause, count).or((count == 1).then_some(0)) {
+            // The message can quote a row, so its number is certain only if no row looks like one.
+            match bad_row(&cause, count).filter(|_| !contains(&body, "at row ")).or((count == 1).then_some(0)) {
                 Some(bad) => {
+                    if let Some(row) = batch.rows.get(bad).filter(|_| cause.starts_with(CONSTRAINT)) {
+                        self.blame_table(table, &cause, row).await.map_err(SinkError::Retriable)?;
+                    }
                     let remedy = "change the column with ALTER TABLE, or the field with a transformation";
                     let cause = format!("table {}.{}: {}: {remedy}", table.database, table.table, shortened(&cause));
                     let Row { number, offset, .. } = batch.rows.remove(bad);
@@ -352,8 +391,23 @@ impl ClickHouseTask {
         Ok(())
     }
 
+    /// Fails if a violated constraint concerns no value of a row.
+    async fn blame_table(&self, table: &TableName, cause: &str, row: &Row) -> Result<(), DataError> {
+        let columns = catalog::unset_columns(&self.client, table, cause, &row.line).await?;
+        if columns.is_empty() {
+            return Ok(());
+        }
+        Err(DataError::needs_operator(format!(
+            "table {}.{}, column {}: {}: the record has no value for this column; correct its default with ALTER TABLE",
+            table.database,
+            table.table,
+            columns.join(", "),
+            shortened(cause)
+        )))
+    }
+
     /// Changes and stores the state of a partition, if it has one.
-    async fn remember(&mut self, place: &Place, change: impl FnOnce(&mut State)) -> Result<(), DataError> {
+    async fn remember(&mut self, place: &Place, change: impl FnOnce(&mut State)) -> Result<(), SinkError> {
         let (Some(states), Some(partition)) = (&self.states, self.partitions.get_mut(place)) else { return Ok(()) };
         let mut state = partition.state.clone();
         change(&mut state);
@@ -361,11 +415,17 @@ impl ClickHouseTask {
         partition.rejections.join_before(state.range.first);
         let rejections = partition.rejections.through(state.range.last);
         if rejections != partition.stored_rejections {
-            states.write_rejections(&self.client, (place, &self.settings.table(&place.0)), &state, &rejections).await?;
+            states
+                .write_rejections(&self.client, (place, &self.settings.table(&place.0)), &state, &rejections)
+                .await
+                .map_err(SinkError::Retriable)?;
             partition.stored_rejections = rejections;
         }
         if partition.state != state {
-            states.write(&self.client, (place, &self.settings.table(&place.0)), &state).await?;
+            states
+                .write(&self.client, (place, &self.settings.table(&place.0)), &state)
+                .await
+                .map_err(SinkError::Retriable)?;
             partition.state = state;
         }
         Ok(())
@@ -449,6 +509,7 @@ impl Sink for ClickHouseTask {
             self.partitions.remove(place);
             self.committed.remove(place);
             self.received.remove(place);
+            self.deleted.remove(place);
         }
         Box::pin(async {})
     }

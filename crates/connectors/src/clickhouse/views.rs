@@ -1,11 +1,8 @@
-//! [`ViewKey`]: reports a rounded value that materialized views write to the key of another table.
-//!
-//! A view can filter or aggregate rows, so the sink cannot tell whether two such keys collide.
+//! [`ViewKey`]: rejects a rounded value that materialized views write to the key of another table.
 
 use std::collections::BTreeSet;
 
 use ottla_connect_api::data::Data;
-use ottla_connect_api::warnings::Warning;
 use ottla_connect_api::{DataError, Work};
 use serde_json::Value as Json;
 
@@ -13,20 +10,13 @@ use super::catalog::{self, texts};
 use super::client::{Client, literal};
 use super::column::{Form, split};
 use super::expressions::key_columns;
-use super::keys::field;
-use super::row::Table;
+use super::row::{Table, field};
 use super::settings::TableName;
 use crate::database::conversions::Loss;
 use crate::database::precision::Precision;
-use crate::warnings::{KEY_CHANGED, KEY_UNCHECKED};
 
 /// The maximum number of views and underlying tables that are followed from one table.
 const MAX_VIEWS: usize = 32;
-const UNKNOWN_VIEW: Warning = Warning {
-    message: "cannot determine whether a materialized view uses a rounded value as a key",
-    remedy: "change the column's type, or grant SHOW on the views and their targets",
-    ..KEY_UNCHECKED
-};
 
 /// A column from which views compute a key.
 #[derive(Debug)]
@@ -45,42 +35,37 @@ impl ViewKey {
         if column.form.precision().iter().chain(&self.precisions).all(|precision| precision.keeps(schema, value)) {
             return Ok(());
         }
-        match &self.target {
-            None => table.conversions.column(table.name, &self.column).warn(UNKNOWN_VIEW),
-            Some(target) if table.conversions.allows(Loss::KeyDetail) => KEY_CHANGED.report(target),
-            Some(target) => {
-                return Err(DataError::new(format!(
-                    "table {}, column {}: a materialized view writes the rounded value to the key {target}: change \
-                     the types of the columns, or set allow.lossy.keys=true to accept the loss",
-                    table.name, self.column
-                )));
-            }
+        if table.conversions.allows(Loss::Key) {
+            return Ok(());
         }
-        Ok(())
+        let key = self.target.as_ref().map_or_else(
+            || "may use the rounded value as a key: grant SHOW on the views and their targets".to_owned(),
+            |target| format!("writes the rounded value to the key {target}: change the types of the columns"),
+        );
+        Err(DataError::new(format!(
+            "table {}, column {}: a materialized view {key}, or set allow.lossy.keys=true to accept the loss",
+            table.name, self.column
+        )))
     }
 }
 
-/// The columns of a table that determine keys in the targets of its views, and whether the result may be cached.
-pub(super) async fn keys(client: &Client, table: &TableName) -> (Vec<ViewKey>, bool) {
-    let mut search = Search { client, remaining: MAX_VIEWS, is_retriable: false };
+/// The columns of a table that determine keys in the targets of its views.
+pub(super) async fn keys(client: &Client, table: &TableName) -> Result<Vec<ViewKey>, DataError> {
+    let mut search = Search { client, remaining: MAX_VIEWS, failure: None };
     let keys = search.keys(table).await;
-    if keys.is_none() || search.is_retriable {
-        UNKNOWN_VIEW.report(&format!("{}.{}", table.database, table.table));
-    }
-    (keys.unwrap_or_default(), !search.is_retriable)
+    search.failure.map_or_else(|| Ok(keys.unwrap_or_default()), Err)
 }
 
 struct Search<'c> {
     client: &'c Client,
     remaining: usize,
-    /// Whether a transient error has outlasted the client's retries.
-    is_retriable: bool,
+    /// A transient error that has outlasted the client's retries.
+    failure: Option<DataError>,
 }
 
 impl Search<'_> {
     fn observe<T>(&mut self, result: Result<T, DataError>) -> Option<T> {
-        self.is_retriable |= result.as_ref().is_err_and(DataError::is_retriable);
-        result.ok()
+        result.map_err(|error| self.failure = self.failure.take().or(error.is_retriable().then_some(error))).ok()
     }
 
     async fn row(&mut self, columns: &str, table: &TableName) -> Option<Vec<Json>> {
@@ -132,7 +117,7 @@ impl Search<'_> {
         let [statement, query, uuid, _] = texts(&row);
         let target = target(view, statement, uuid)?;
         let mut keys = self.keys(&target).await?;
-        let (key, _) = self.observe(catalog::merging_key(self.client, target.clone()).await)?;
+        let key = self.observe(catalog::merging_key(self.client, target.clone()).await)?;
         if key.is_empty() && keys.is_empty() {
             return Some(keys);
         }
@@ -196,7 +181,6 @@ mod tests {
     use std::sync::Arc;
 
     use ottla_connect_api::config::Config;
-    use ottla_env::diagnostic::Diagnostics;
     use ottla_env::task::Runtime;
     use ottla_http::{Handler, Incoming, Reply, Request, StatusCode, text};
     use parking_lot::Mutex;
@@ -219,21 +203,15 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_lookup_is_retried_or_reported() {
+    fn a_failed_lookup_is_retried_unless_it_is_forbidden() {
         Runtime::new(1).unwrap().block_on(async {
-            for (errors, expected) in [
-                (vec![202], ("", true)),
-                (vec![202; 2], ("key_not_checked", false)),
-                (vec![497], ("key_not_checked", true)),
-            ] {
+            for (errors, expected) in [(vec![202], true), (vec![202; 2], false), (vec![497], true)] {
                 let http = serve(Arc::new(Mock(Mutex::new(errors)))).await;
                 let port = http.address().port().to_string();
                 let properties = [("hostname", "127.0.0.1"), ("port", port.as_str()), ("retryCount", "1")];
                 let config = Config::from(properties);
-                let (settings, task) = (Settings::new(&config).unwrap(), Diagnostics::default());
-                let (_, may_cache) = task.scope(keys(&Client::new(settings.clone()), &settings.table("t"))).await;
-                let codes: String = task.list().iter().map(|entry| &*entry.code).collect();
-                assert_eq!((codes.as_str(), may_cache), expected);
+                let settings = Settings::new(&config).unwrap();
+                assert_eq!(keys(&Client::new(settings.clone()), &settings.table("t")).await.is_ok(), expected);
             }
         });
     }

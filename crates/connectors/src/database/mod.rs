@@ -1,6 +1,5 @@
 //! What connectors for databases and brokers share: sockets with TLS, the errors of servers, and value checks.
 
-pub(crate) mod collisions;
 pub(crate) mod conversions;
 pub(crate) mod mysql;
 pub(crate) mod postgres;

@@ -44,27 +44,40 @@ impl Precision {
         }
     }
 
-    /// Whether a value that is not kept loses only fractional seconds or digits of a floating-point number.
-    pub(crate) fn only_rounds(self, value: &Value) -> bool {
-        match (self, value) {
-            (Self::Float32, Value::Float64(number)) => (*number as f32).is_finite(),
-            (Self::Second(_), _) | (_, Value::Float32(_) | Value::Float64(_)) => true,
-            _ => false,
+    /// Whether a string is the only notation of its number that is accepted in a key.
+    pub(crate) fn is_key_text(self, text: &str) -> bool {
+        match self {
+            Self::Day | Self::Second(_) => true,
+            _ if ["NaN", "Infinity", "-Infinity"].contains(&text) => true,
+            Self::Scale(scale) => plain_scale(text) == Some(usize::try_from(scale).unwrap_or_default()),
+            _ if plain_scale(text).is_none() => false,
+            Self::Float32 => text.parse().is_ok_and(|number: f32| number.to_string() == text),
+            Self::Float64 => text.parse().is_ok_and(|number: f64| number.to_string() == text),
         }
     }
 
-    /// Whether only digits are lost that a format adds. Schemaless JSON has no 32-bit numbers.
-    pub(crate) fn nearly_keeps(self, schema: Option<&Schema>, value: &Value) -> bool {
-        match (self, schema, value) {
-            (Self::Float32, None, Value::Float64(number)) => (*number as f32).is_normal(),
-            (_, _, Value::Float64(number)) => self.nearly_keeps_double(*number),
-            _ => false,
+    /// Whether no other double that the column keeps selects the same row.
+    pub(crate) fn is_key_double(self, number: f64) -> bool {
+        let is_rounded = self == Self::Float32 && f64::from(number as f32) != number && !number.is_nan();
+        !is_rounded && number.to_bits() != (-0.0_f64).to_bits()
+    }
+
+    /// Whether no other integer that the column keeps selects the same row.
+    pub(crate) fn is_key_integer(self, number: i64) -> bool {
+        match self {
+            Self::Float32 => number as f32 as i128 == i128::from(number),
+            Self::Float64 => number as f64 as i128 == i128::from(number),
+            _ => true,
         }
     }
 
-    /// Whether a decimal column stores the 15 reliable digits of a double, such as 0.3 for 0.1 + 0.2.
-    pub(crate) fn nearly_keeps_double(self, number: f64) -> bool {
-        matches!(self, Self::Scale(_)) && self.keeps_text(&format!("{number:.14e}"))
+    /// Whether no other decimal that the column keeps selects the same row.
+    pub(crate) fn is_key_decimal(self, number: &Decimal) -> bool {
+        match self {
+            Self::Float32 => number.to_string().parse().is_ok_and(|stored: f32| equals(&format!("{stored:e}"), number)),
+            Self::Float64 => number.to_string().parse().is_ok_and(|stored: f64| equals(&format!("{stored:e}"), number)),
+            _ => true,
+        }
     }
 
     pub(crate) fn keeps_integer(self, number: i64) -> bool {
@@ -119,28 +132,68 @@ impl Precision {
                 let fraction = time_of_day(text).split_once('.').map_or("", |(_, fraction)| fraction);
                 fraction.trim_end_matches('0').len() <= digits as usize
             }
-            // Leading zeros are significant in identifiers such as the postal code 00501.
-            Self::Scale(0) if matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]) => false,
-            _ => Decimal::parse(text.trim()).is_none_or(|number| self.keeps_decimal(&number)),
+            _ => Decimal::parse(text.trim()).is_none_or(|number| !is_decorated(text) && self.keeps_decimal(&number)),
         }
     }
 }
 
 /// Whether a floating-point number equals a decimal when printed in its shortest form, or with the decimal's digits.
 fn prints_as(stored: impl LowerExp, number: &Decimal) -> bool {
-    let equals = |text: String| {
-        Decimal::parse(&text).and_then(|printed| printed.with_scale(number.scale())).as_ref() == Some(number)
+    equals(&format!("{stored:e}"), number) || equals(&format!("{stored:.*e}", number.precision() - 1), number)
+}
+
+fn equals(text: &str, number: &Decimal) -> bool {
+    Decimal::parse(text).and_then(|printed| printed.with_scale(number.scale())).as_ref() == Some(number)
+}
+
+/// Whether a number has characters that no numeric column returns, and that are significant in an identifier such as
+/// the postal code 00501 or the telephone number +4930123.
+pub(crate) fn is_decorated(number: &str) -> bool {
+    number.trim().len() != number.len()
+        || matches!(number.trim_start_matches('-').as_bytes(), [b'+', ..] | [b'0', b'0'..=b'9', ..])
+}
+
+/// The number of fractional digits, if a string is a number as a decimal column prints it.
+fn plain_scale(text: &str) -> Option<usize> {
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let (whole, fraction) = unsigned.split_once('.').map_or((unsigned, None), |(whole, rest)| (whole, Some(rest)));
+    let is_negative_zero = text.starts_with('-') && unsigned.bytes().all(|byte| b"0.".contains(&byte));
+    let is_plain = is_digits(whole) && fraction.is_none_or(is_digits) && !is_decorated(text) && !is_negative_zero;
+    is_plain.then(|| fraction.map_or(0, str::len))
+}
+
+/// Whether a string is a UUID as databases print it.
+pub(crate) fn is_canonical_uuid(text: &str) -> bool {
+    let is_expected = |(index, byte): (usize, u8)| match index {
+        8 | 13 | 18 | 23 => byte == b'-',
+        _ => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
     };
-    equals(format!("{stored:e}")) || equals(format!("{stored:.*e}", number.precision() - 1))
+    text.len() == 36 && text.bytes().enumerate().all(is_expected)
 }
 
 /// The part of a string that has the form `10:11:12.5`, or the empty string. A UTC offset is not a time of day.
 fn time_of_day(text: &str) -> &str {
-    let Some((before, _)) = text.split_once(':') else { return "" };
+    let Some((before, _)) = text.split_once(':') else { return basic_time_of_day(text) };
     let date = before.trim_end_matches(|letter: char| letter.is_ascii_digit());
-    let is_offset = date.len() > 1 && date.ends_with(['+', '-']);
-    let rest = text.get(date.len()..).filter(|_| !is_offset).unwrap_or_default();
+    if date.len() > 1 && date.ends_with(['+', '-']) {
+        return basic_time_of_day(date);
+    }
+    let rest = text.get(date.len()..).unwrap_or_default();
     rest.split(|letter| !matches!(letter, '0'..='9' | ':' | '.')).next().unwrap_or_default()
+}
+
+/// Like [`time_of_day`], for a string without colons, such as `20261025T021000.5Z`, `20261025021000` or `021000.5`.
+fn basic_time_of_day(text: &str) -> &str {
+    let time = match text.trim().split_once(['T', 't', ' ']) {
+        Some((date, time)) if date.len() >= 8 && date.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'-')) => time,
+        _ => match text.bytes().take_while(u8::is_ascii_digit).count() {
+            8.. => text.get(8..).unwrap_or_default(),
+            6 if text.contains('.') => text,
+            _ => "",
+        },
+    };
+    time.split(|letter| !matches!(letter, '0'..='9' | '.')).next().unwrap_or_default()
 }
 
 /// Nanoseconds per unit of an integer with a Connect or Debezium schema for dates, times or durations.
@@ -176,6 +229,11 @@ mod tests {
         for (precision, kept, lost) in [
             (Scale(2), "1.2300", "1.2345"),
             (Scale(0), "0", "00501"),
+            (Scale(2), "-0.5", "+4930"),
+            (Float64, "1.0E10", " 1"),
+            (Day, "20261025T000000+02:00", "20261025T021000+02:00"),
+            (Day, "20261025", "20261025021000"),
+            (Second(0), "2026.10.25", "20261025T021000.5Z"),
             (Scale(-2), "1200", "1250"),
             (Float32, "19.990000000000", "1234567.89"),
             (Float32, "NaN", "1e-60"),
@@ -189,11 +247,17 @@ mod tests {
         }
         assert!(Scale(2).keeps_double(19.99) && Scale(2).keeps_float(19.99) && Float32.keeps_double(19.99));
         assert!(Float32.keeps_double(0.1_f32.into()) && !Scale(2).keeps_double(0.1 + 0.2));
-        assert!(
-            Float32.nearly_keeps(None, &Value::Float64(52.520_006_6))
-                && !Float32.nearly_keeps(None, &Value::Float64(1e300))
-        );
         assert!(Float64.keeps_integer(i64::MIN) && !Float64.keeps_integer(i64::MAX));
+    }
+
+    #[test]
+    fn a_number_has_one_notation_as_a_key() {
+        let notations =
+            ["1", "1.0", "1.00", "1.", "01", "+1", " 1", "1e0", "10e-1", "0", "-0", "0.00", "-0.00", "x", ""];
+        for (precision, expected) in [(Scale(0), ["1", "0"]), (Scale(2), ["1.00", "0.00"]), (Float32, ["1", "0"])] {
+            assert_eq!(Vec::from_iter(notations.into_iter().filter(|text| precision.is_key_text(text))), expected);
+        }
+        assert!(Float32.is_key_double(0.1_f32.into()) && !Float32.is_key_double(0.1) && !Float64.is_key_double(-0.0));
     }
 
     #[test]

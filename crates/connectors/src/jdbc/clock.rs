@@ -56,12 +56,6 @@ impl Clock {
         matches!(local.offset(), AmbiguousOffset::Fold { before, .. } if before == offset)
     }
 
-    /// Whether an earlier or a later moment has the same local time.
-    pub(super) fn is_ambiguous(&self, moment: i64) -> bool {
-        let (Some(zone), Ok(moment)) = (&self.0, Timestamp::from_microsecond(moment)) else { return false };
-        matches!(zone.to_ambiguous_timestamp(zone.to_datetime(moment)).offset(), AmbiguousOffset::Fold { .. })
-    }
-
     /// The value of a column without a time zone, in a record.
     pub(super) fn read(&self, cell: Cell) -> Cell {
         match cell {

@@ -9,8 +9,15 @@ use super::value::Cell;
 /// An expression that fails with error 1242 when it is evaluated. MySQL has no function that raises an error.
 pub(super) const MYSQL_FAIL: &str = "(SELECT 1 UNION ALL SELECT 2)";
 
-/// The session variable in which MySQL upserts count the rows of other keys that they overwrite.
-pub(super) const MYSQL_OVERWRITES: &str = "@ottla_overwrites";
+/// The bytes of a key in InnoDB, and an upper bound for a key column that is neither a string nor binary.
+const MYSQL_KEY_BYTES: usize = 3_072;
+const MYSQL_FIXED_BYTES: usize = 32;
+/// The limits of MySQL's `DECIMAL`.
+const MYSQL_PRECISION: i32 = 65;
+const MYSQL_SCALE: i32 = 30;
+/// SQLite stores a fraction as a double, which has this many reliable digits.
+const SQLITE_PRECISION: i32 = 15;
+const PRECISION: &str = "connect.decimal.precision";
 
 /// The databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,9 +101,9 @@ impl Sql {
         format!("UPDATE {} SET {set} WHERE {condition}", self.table(table))
     }
 
-    /// `DELETE`.
-    pub(super) fn delete(self, table: &TableName, keys: &[&str]) -> String {
-        format!("DELETE FROM {} WHERE {}", self.table(table), self.pairs(keys, 1, " AND "))
+    /// `UPDATE` that only shows whether the row exists, by assigning a column to itself.
+    pub(super) fn touch(self, table: &TableName, keys: &[&str], column: &str) -> String {
+        format!("UPDATE {} SET {1}={1} WHERE {2}", self.table(table), self.name(column), self.pairs(keys, 1, " AND "))
     }
 
     /// `CREATE TABLE` with columns and the keys among them.
@@ -107,9 +114,12 @@ impl Sql {
         keys: &[&str],
         key_collation: Option<&str>,
     ) -> Result<String, DataError> {
+        let long = columns.iter().filter(|(name, schema)| keys.contains(name) && is_long_in_mysql(schema)).count();
+        let key_bytes =
+            MYSQL_KEY_BYTES.saturating_sub(keys.len().saturating_sub(long) * MYSQL_FIXED_BYTES) / long.max(1);
         let mut parts = columns
             .iter()
-            .map(|(name, schema)| self.column(name, schema, keys.contains(name), key_collation))
+            .map(|(name, schema)| self.column(name, schema, keys.contains(name).then_some(key_bytes), key_collation))
             .collect::<Result<Vec<_>, _>>()?;
         if !keys.is_empty() {
             parts.push(format!("PRIMARY KEY({})", self.names(keys)));
@@ -119,20 +129,21 @@ impl Sql {
 
     /// `ALTER TABLE` that adds a column.
     pub(super) fn add(self, table: &TableName, name: &str, schema: &Schema) -> Result<String, DataError> {
-        Ok(format!("ALTER TABLE {} ADD COLUMN {}", self.table(table), self.column(name, schema, false, None)?))
+        Ok(format!("ALTER TABLE {} ADD COLUMN {}", self.table(table), self.column(name, schema, None, None)?))
     }
 
-    /// A column as it is declared.
+    /// A column as it is declared. `key_bytes` is set for a key column, and limits its length in MySQL.
     fn column(
         self,
         name: &str,
         schema: &Schema,
-        is_key: bool,
+        key_bytes: Option<usize>,
         key_collation: Option<&str>,
     ) -> Result<String, DataError> {
-        let kind = self.kind(schema, is_key).map_err(|cause| DataError::new(format!("field {name}: {cause}")))?;
+        let is_key = key_bytes.is_some();
+        let kind = self.kind(schema, key_bytes).map_err(|cause| DataError::new(format!("field {name}: {cause}")))?;
         let kind = match key_collation {
-            Some(collation) if is_key && schema.kind == Type::String => format!("{kind} COLLATE {collation}"),
+            Some(collation) if is_key && kind.starts_with("VARCHAR") => format!("{kind} COLLATE {collation}"),
             _ => kind,
         };
         let default = match &schema.default {
@@ -148,13 +159,15 @@ impl Sql {
     fn literal(self, cell: &Cell) -> String {
         let text = match (self.dialect, cell) {
             (Dialect::Mysql | Dialect::Sqlite, Cell::Bytes(_)) => {
-                return format!("X'{}'", cell.text().trim_start_matches("\\x"));
+                let literal = format!("X'{}'", cell.text().trim_start_matches("\\x"));
+                return if self.dialect == Dialect::Mysql { format!("({literal})") } else { literal };
             }
             (Dialect::Mysql | Dialect::Sqlite, Cell::Boolean(value)) => return i32::from(*value).to_string(),
             // Columns of the type TEXT have expressions as defaults, and no literals.
             (Dialect::Mysql, Cell::Text(text)) => {
                 return format!("('{}')", text.replace('\\', "\\\\").replace('\'', "''"));
             }
+            (Dialect::Mysql, Cell::Decimal(_)) => return format!("('{}')", cell.text()),
             (Dialect::Sqlite, Cell::Date(days)) => {
                 return (i64::from(*days) * ottla_connect_api::data::DAY_MS).to_string();
             }
@@ -164,12 +177,27 @@ impl Sql {
         format!("'{}'", text.replace('\'', "''"))
     }
 
-    /// The type of the column for a field.
-    fn kind(self, schema: &Schema, is_key: bool) -> Result<String, DataError> {
+    /// The type of a column that holds every value of a field.
+    fn kind(self, schema: &Schema, key_bytes: Option<usize>) -> Result<String, DataError> {
+        if self.dialect == Dialect::Mysql && is_long_in_mysql(schema) {
+            // MySQL has no TEXT or BLOB in a primary key.
+            return Ok(match (schema.kind == Type::Bytes && schema.logical().is_none(), key_bytes) {
+                (true, Some(bytes)) => format!("VARBINARY({bytes})"),
+                (true, None) => "LONGBLOB".to_owned(),
+                (false, Some(bytes)) => format!("VARCHAR({}) CHARACTER SET utf8mb4", bytes / 4),
+                (false, None) => "LONGTEXT CHARACTER SET utf8mb4".to_owned(),
+            });
+        }
         if let Some(logical) = schema.logical() {
             let [postgres, mysql] = match logical {
                 Logical::Decimal { scale } if self.dialect == Dialect::Mysql => {
-                    return Ok(format!("DECIMAL(65,{scale})"));
+                    return Ok(format!("DECIMAL({MYSQL_PRECISION},{})", scale.max(0)));
+                }
+                Logical::Decimal { .. }
+                    if self.dialect == Dialect::Sqlite
+                        && precision(schema).is_none_or(|digits| digits > SQLITE_PRECISION) =>
+                {
+                    return Ok("TEXT".to_owned());
                 }
                 Logical::Decimal { .. } => ["DECIMAL"; 2],
                 Logical::Date => ["DATE"; 2],
@@ -186,12 +214,10 @@ impl Sql {
             Type::Float32 => ("REAL", "FLOAT", "REAL"),
             Type::Float64 => ("DOUBLE PRECISION", "DOUBLE", "REAL"),
             Type::Boolean => ("BOOLEAN", "TINYINT", "INTEGER"),
-            // MySQL has no TEXT in a primary key.
-            Type::String if is_key => ("TEXT", "VARCHAR(255)", "TEXT"),
-            Type::String => ("TEXT", "TEXT", "TEXT"),
-            Type::Bytes => ("BYTEA", "VARBINARY(1024)", "BLOB"),
+            Type::String => ("TEXT", "LONGTEXT", "TEXT"),
+            Type::Bytes => ("BYTEA", "LONGBLOB", "BLOB"),
             Type::Array(element) if self.dialect == Dialect::Postgres => {
-                return Ok(format!("{}[]", self.kind(element, false)?));
+                return Ok(format!("{}[]", self.kind(element, None)?));
             }
             Type::Array(_) | Type::Map(..) | Type::Struct(_) => {
                 return Err(DataError::new(
@@ -208,6 +234,21 @@ impl Sql {
             Dialect::Mysql => mysql,
             Dialect::Sqlite => sqlite,
         }
+    }
+}
+
+fn precision(schema: &Schema) -> Option<i32> {
+    schema.parameters.get(PRECISION)?.parse().ok()
+}
+
+/// Whether a field needs a string or binary column in MySQL, as a decimal does that exceeds `DECIMAL`.
+fn is_long_in_mysql(schema: &Schema) -> bool {
+    match schema.logical() {
+        Some(Logical::Decimal { scale }) => {
+            scale > MYSQL_SCALE
+                || precision(schema).is_some_and(|digits| digits.saturating_sub(scale.min(0)) > MYSQL_PRECISION)
+        }
+        _ => matches!(schema.kind, Type::String | Type::Bytes),
     }
 }
 
@@ -233,7 +274,7 @@ mod tests {
         );
         assert!(POSTGRES.upsert(&table, &["id"], &[], None).ends_with("DO NOTHING"));
         assert_eq!(SQLITE.update(&table, &["a", "b"], &["c"]), "UPDATE shop.orders SET c=?3 WHERE a=?1 AND b=?2");
-        assert_eq!(SQLITE.delete(&table, &["a"]), "DELETE FROM shop.orders WHERE a=?1");
+        assert_eq!(SQLITE.touch(&table, &["a"], "c"), "UPDATE shop.orders SET c=c WHERE a=?1");
     }
 
     #[test]
@@ -247,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_of_mysql_have_the_types_that_confluents_connector_gives_them() {
+    fn columns_of_mysql_hold_every_value_of_their_fields() {
         let mut state = Schema::new(Type::String);
         state.default = Some(Value::String("a\\b".to_owned()));
         let (price, at) = (Logical::Decimal { scale: 2 }.schema(), Logical::Timestamp.schema().optional());
@@ -255,8 +296,9 @@ mod tests {
         let columns = [("id", &id), ("state", &state), ("price", &price), ("at", &at), ("raw", &raw)];
         assert_eq!(
             MYSQL.create(&TableName::parse("orders"), &columns, &["id"], None).unwrap(),
-            "CREATE TABLE `orders` (`id` VARCHAR(255) NOT NULL, `state` TEXT DEFAULT ('a\\\\b') NOT NULL, \
-             `price` DECIMAL(65,2) NOT NULL, `at` DATETIME(3) NULL, `raw` VARBINARY(1024) NOT NULL, PRIMARY KEY(`id`))"
+            "CREATE TABLE `orders` (`id` VARCHAR(768) CHARACTER SET utf8mb4 NOT NULL, \
+             `state` LONGTEXT CHARACTER SET utf8mb4 DEFAULT ('a\\\\b') NOT NULL, \
+             `price` DECIMAL(65,2) NOT NULL, `at` DATETIME(3) NULL, `raw` LONGBLOB NOT NULL, PRIMARY KEY(`id`))"
         );
     }
 

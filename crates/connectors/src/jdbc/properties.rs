@@ -66,10 +66,10 @@ pub(super) const BATCH_SIZE: ConfigKey =
 pub(super) const DELETE_ENABLED: ConfigKey = key(
     "delete.enabled",
     Boolean,
-    Some("false"),
+    Some("true"),
     Any,
     Medium,
-    "Whether a tombstone deletes the row with its key. Requires pk.mode=record_key.",
+    "Whether a tombstone deletes the row with its key. Applies only with pk.mode=record_key. Other tombstones are rejected.",
 );
 pub(super) const TABLE_NAME_FORMAT: ConfigKey = key(
     "table.name.format",

@@ -7,7 +7,7 @@ use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 use serde_json::json;
 
-use super::sink::{LOSSY_KEYS, Target, data, put, row};
+use super::sink::{LOSSY_KEYS, Target, put, row};
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
 use crate::testing::{batch, places};
@@ -35,23 +35,34 @@ async fn counts_unmatched_updates(target: &Target<'_>) {
     target.has(1, "updated WHERE v = 5");
 }
 
-async fn counts_overwritten_rows(target: &Target<'_>) {
+async fn leaves_no_row_stale_after_a_conflict(target: &Target<'_>) {
     (target.run)("CREATE TABLE mails (id int PRIMARY KEY, v int UNIQUE)");
-    let mut sink = target.sink(&[]);
-    assert_eq!(count("row_overwritten", &mut sink, rows("mails", &[(1, 1), (2, 2), (1, 1), (2, 3)])).await, 0);
-    let conflicting = || rows("mails", &[(3, 1), (4, 4), (5, 3)]);
-    assert_eq!(rejected(target.sink(&[TOLERANT, DEAD_LETTERS]), conflicting()).await, Ok(vec![0, 2]));
-    assert_eq!(count("row_overwritten", &mut target.sink(&[LOSSY_KEYS]), conflicting()).await, 2);
+    let history = || rows("mails", &[(1, 1), (1, 2), (1, 3), (2, 2)]);
+    put(&mut target.sink(&[]), history()).await.unwrap();
+    let conflicting = rows("mails", &[(3, 2), (4, 4), (5, 3)]);
+    assert_eq!(rejected(target.sink(&[TOLERANT, DEAD_LETTERS]), conflicting).await, Ok(vec![0, 2]));
+    // When the history is repeated, the first row cannot take the value that the second has by now.
+    let error = target.sink(&[TOLERANT, DEAD_LETTERS]).put(batch(history())).await.unwrap_err();
+    assert!(!error.is_retriable() && error.to_string().contains("older version"), "{error}");
     target.has(3, "mails");
-    (target.run)("CREATE TABLE people (id varchar(9) PRIMARY KEY, v int)");
-    let records = ["Bob", "Bob", "bob", "Eve"].map(|name| {
-        let mut record = row("people", 0, "int64", json!(1));
-        record.record.key = data(&[("id", "string", json!(name))]);
-        record.record.value = data(&[("v", "int64", json!(1))]);
-        record
-    });
-    assert_eq!(count("row_overwritten", &mut target.sink(&[LOSSY_KEYS]), records.into()).await, 1);
 }
+
+/// Each definition has a column `w` whose default violates a constraint.
+async fn blames_no_record_for_another_column(target: &Target<'_>, more: &[&str]) {
+    let shared = ["w int NOT NULL", "w int DEFAULT 1 UNIQUE"];
+    (target.run)("CREATE TABLE owners (id int PRIMARY KEY)");
+    for (index, column) in shared.iter().chain(more).enumerate() {
+        let table = &format!("faulty{index}");
+        (target.run)(&format!("CREATE TABLE {table} (v int, {column})"));
+        let outcome = rejected(target.sink(&ONLY_VALUES), rows(table, &[(0, 1), (0, 2)])).await;
+        assert!(outcome.as_ref().is_err_and(|error| error.contains(table)), "{column}: {outcome:?}");
+    }
+    (target.run)("CREATE TABLE derived (v int, w int GENERATED ALWAYS AS (v + 1) STORED UNIQUE)");
+    assert_eq!(rejected(target.sink(&ONLY_VALUES), rows("derived", &[(0, 1), (0, 1), (0, 2)])).await, Ok(vec![1]));
+}
+
+const CONSTRAINED: [&str; 2] =
+    ["w int DEFAULT 0 CHECK (w > 0)", "w int DEFAULT 1, FOREIGN KEY (w) REFERENCES owners (id)"];
 
 /// The places of the rejected records, or the error that has stopped the task.
 async fn rejected(mut sink: Box<dyn Sink>, records: Vec<SinkRecord>) -> Result<Vec<usize>, String> {
@@ -95,7 +106,7 @@ async fn waits_for_a_wider_sequence_column(target: &Target<'_>) {
     }
 }
 
-async fn counts_conflicts_that_a_table_resolves(target: &Target<'_>) {
+async fn rejects_conflicts_that_a_table_would_resolve(target: &Target<'_>) {
     for (action, kept) in [("replace", 2), ("ignore", 1)] {
         for (mode, initial) in [("upsert", ""), ("insert", ""), ("update", "(1, 7), (2, 8), (3, 9),")] {
             let table = &format!("{action}_{mode}");
@@ -106,11 +117,8 @@ async fn counts_conflicts_that_a_table_resolves(target: &Target<'_>) {
                  BEGIN INSERT OR IGNORE INTO log_{table} VALUES (1); END; INSERT INTO {table} VALUES {initial} (9, 0)"
             ));
             let records = rows(table, &[(1, 1), (2, 1), (3, 3)]);
-            assert_eq!(
-                count("row_overwritten", &mut target.sink(&[("insert.mode", mode)]), records).await,
-                1,
-                "{table}"
-            );
+            assert_eq!(rejected(target.sink(&[("insert.mode", mode)]), records.clone()).await, Ok(vec![1]), "{table}");
+            put(&mut target.sink(&[("insert.mode", mode), LOSSY_KEYS]), records).await.unwrap();
             target.has(1, &format!("{table} WHERE v = 1 AND id = {kept}"));
         }
     }
@@ -145,9 +153,9 @@ async fn writes_each_row_once_without_transactions(target: &Target<'_>) {
     target.has(5, "heap");
 }
 
-async fn skips_a_record_without_a_required_field_of_a_view(target: &Target<'_>) {
+async fn waits_for_a_default_behind_a_view(target: &Target<'_>) {
     (target.run)("CREATE TABLE wide (v int, w int NOT NULL); CREATE VIEW narrow AS SELECT * FROM wide");
-    assert_eq!(rejected(target.sink(&ONLY_VALUES), rows("narrow", &[(0, 1)])).await, Ok(vec![0]));
+    assert!(rejected(target.sink(&ONLY_VALUES), rows("narrow", &[(0, 1)])).await.unwrap_err().contains("default"));
 }
 
 /// `expression` fails for the string `invalid` in the column `v`.
@@ -194,7 +202,9 @@ fn sqlite_accounts_for_each_record() {
     Runtime::new(2).unwrap().block_on(async {
         let target = Target::new(&url, &[], &run);
         counts_unmatched_updates(&target).await;
-        counts_conflicts_that_a_table_resolves(&target).await;
+        rejects_conflicts_that_a_table_would_resolve(&target).await;
+        leaves_no_row_stale_after_a_conflict(&target).await;
+        blames_no_record_for_another_column(&target, &[]).await;
         let trigger = "CREATE TRIGGER f BEFORE INSERT ON filtered WHEN new.v = 0 BEGIN SELECT RAISE(IGNORE); END";
         counts_rows_that_a_trigger_discards(&target, trigger).await;
         let trigger = "CREATE TRIGGER g BEFORE INSERT ON checked BEGIN \
@@ -214,6 +224,8 @@ fn postgresql_accounts_for_each_record() {
         let target = Target::new(&url, &server.login(), &run);
         counts_unmatched_updates(&target).await;
         waits_for_a_wider_sequence_column(&target).await;
+        leaves_no_row_stale_after_a_conflict(&target).await;
+        blames_no_record_for_another_column(&target, &CONSTRAINED).await;
         let trigger = "CREATE FUNCTION discard_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'; \
                        CREATE TRIGGER f BEFORE INSERT ON filtered FOR EACH ROW WHEN (new.v = 0) \
                        EXECUTE FUNCTION discard_row()";
@@ -221,7 +233,8 @@ fn postgresql_accounts_for_each_record() {
         waits_for_a_privilege(&target, "PASSWORD").await;
         waits_for_a_partition(&target, "; CREATE TABLE early PARTITION OF parted FOR VALUES FROM (0) TO (5)").await;
         let trigger = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ASSERT new.v <> 1; \
-                       IF new.v = 2 THEN RAISE 'no' USING ERRCODE = 'U0001'; ELSIF new.v = 3 THEN RAISE 'no'; \
+                       IF new.v = 2 THEN RAISE 'no' USING ERRCODE = 'U0001'; ELSIF new.v = 3 THEN \
+                       SELECT 1 INTO STRICT new.v WHERE false; \
                        ELSIF new.v = 4 THEN DELETE FROM missing; ELSIF new.v = 5 THEN RAISE insufficient_privilege; \
                        END IF; RETURN new; END $$; \
                        CREATE TRIGGER g BEFORE INSERT ON checked FOR EACH ROW EXECUTE FUNCTION f()";
@@ -257,7 +270,8 @@ async fn accounts_for_each_record(make: Make) {
     let target = Target::new(&url, &server.login(), &run);
     counts_unmatched_updates(&target).await;
     waits_for_a_privilege(&target, "IDENTIFIED BY").await;
-    counts_overwritten_rows(&target).await;
+    leaves_no_row_stale_after_a_conflict(&target).await;
+    blames_no_record_for_another_column(&target, &CONSTRAINED).await;
     let trigger = "DELIMITER //\nCREATE TRIGGER g BEFORE INSERT ON checked FOR EACH ROW \
                    IF new.v = 1 THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30001; \
                    ELSEIF new.v = 2 THEN SIGNAL SQLSTATE 'U0001' SET MYSQL_ERRNO = 5001; \
@@ -266,6 +280,6 @@ async fn accounts_for_each_record(make: Make) {
     waits_for_a_partition(&target, "(PARTITION early VALUES LESS THAN (5))").await;
     waits_for_a_wider_auto_increment_column(&target).await;
     writes_each_row_once_without_transactions(&target).await;
-    skips_a_record_without_a_required_field_of_a_view(&target).await;
+    waits_for_a_default_behind_a_view(&target).await;
     skips_a_value_above_the_packet_limit(&target).await;
 }

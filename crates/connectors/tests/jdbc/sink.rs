@@ -16,7 +16,6 @@ use crate::testing::{self, batch, config, open, places};
 pub(crate) const AT: i64 = 1_772_638_200_000;
 const MIDNIGHT: i64 = AT - AT % 86_400_000;
 pub(crate) const LOSSY: (&str, &str) = ("allow.lossy.conversions", "true");
-pub(crate) const STRICT: (&str, &str) = ("allow.lossy.conversions", "false");
 pub(crate) const LOSSY_KEYS: (&str, &str) = ("allow.lossy.keys", "true");
 const BERLIN: (&str, &str) = ("db.timezone", "Europe/Berlin");
 /// 2026-10-25 00:30 UTC. Berlin has the same local time an hour later.
@@ -107,8 +106,7 @@ impl<'t> Target<'t> {
     }
 
     pub(super) fn sink(&self, own: &[(&str, &str)]) -> Box<dyn Sink> {
-        let upsert =
-            [("insert.mode", "upsert"), ("pk.mode", "record_key"), ("delete.enabled", "true"), ("max.retries", "0")];
+        let upsert = [("insert.mode", "upsert"), ("pk.mode", "record_key"), ("max.retries", "0")];
         start(&JdbcSink, &[&self.access[..], &upsert, own].concat())
     }
 
@@ -122,7 +120,7 @@ impl<'t> Target<'t> {
 
     /// Writes each value, given with the types of its column and its field, into a new table.
     async fn stores(&self, cases: Vec<(&str, &str, Json, Outcome)>) {
-        let (mut exact, mut lossy) = (self.sink(&[STRICT]), self.sink(&[LOSSY]));
+        let (mut exact, mut lossy) = (self.sink(&[]), self.sink(&[LOSSY]));
         for (index, (column, kind, value, outcome)) in cases.into_iter().enumerate() {
             let table = format!("t{index}");
             (self.run)(&format!("CREATE TABLE {table} (id int PRIMARY KEY, v {column})"));
@@ -133,8 +131,8 @@ impl<'t> Target<'t> {
                 Rejected(part) => names(written, &[&named, part]),
                 Rounded(_) => {
                     names(written, &[&named, LOSSY.0]);
-                    let by_default = put(&mut self.sink(&[]), records()).await;
-                    assert_eq!(by_default.is_ok(), ["double", "array", "Time"].contains(&kind), "{column}");
+                    names(put(&mut self.sink(&[("errors.tolerance", "all")]), records()).await, &[&named]);
+                    self.has(0, &table);
                     assert_eq!(put(&mut lossy, records()).await, Ok(()), "{column}");
                 }
             }
@@ -146,7 +144,7 @@ impl<'t> Target<'t> {
     }
 
     async fn keeps_null_and_rejects_a_changed_key(&self) {
-        let mut sink = self.sink(&[CREATE, ("auto.evolve", "true"), ("replace.null.with.default", "false")]);
+        let mut sink = self.sink(&[CREATE, ("auto.evolve", "true")]);
         put(&mut sink, vec![row("items", 1, "default", Json::Null)]).await.unwrap();
         let longer = data(&[("id", "int64", json!(1)), ("k", "int64", json!(2))]);
         let longer = |table| vec![record(table, longer.clone(), data(&[("v", "string", json!("x"))]))];
@@ -158,7 +156,7 @@ impl<'t> Target<'t> {
 
     /// Changes column types under a running task. `alter` precedes the new type in ALTER TABLE.
     async fn follows_type_changes(&self, alter: &str, timestamp: &str) {
-        let mut sink = self.sink(&[STRICT]);
+        let mut sink = self.sink(&[]);
         for (table, before, after, kind, values, stored) in [
             ("a", "date", timestamp, "Timestamp", json!([MIDNIGHT, AT]), "'2026-03-04 15:30'"),
             ("b", "float4", "float8", "double", json!([0.5, 1_234_567.89]), "1234567.89"),
@@ -180,7 +178,7 @@ impl<'t> Target<'t> {
         self.has(0, "e WHERE id = 3");
 
         // The batch is repeated after the change. Each record is still written or rejected once.
-        let mut sink = self.sink(&[STRICT, ("errors.tolerance", "all"), ("insert.mode", "insert")]);
+        let mut sink = self.sink(&[("errors.tolerance", "all"), ("insert.mode", "insert")]);
         let price = |id, value: &str| row("e", id, "Decimal", json!(value));
         put(&mut sink, vec![price(4, "1.20")]).await.unwrap();
         (self.run)(&format!("ALTER TABLE e {alter} decimal(9,1)"));
@@ -206,7 +204,14 @@ impl<'t> Target<'t> {
 fn standard_cases(timestamp: &'static str) -> Vec<(&'static str, &'static str, Json, Outcome)> {
     vec![
         ("text", "double", json!(19.99), Exact("'19.99'")),
-        ("text", "default", Json::Null, Exact("'new'")),
+        ("int", "string", json!("501"), Exact("501")),
+        ("int", "string", json!("+4930"), Rounded("4930")),
+        ("decimal(9,2)", "string", json!("1.1"), Exact("1.1")),
+        ("char(4)", "string", json!("ab "), Rounded("'ab'")),
+        (timestamp, "string", json!("2026-01-01T10:00:00+09:00"), Exact("'2026-01-01 01:00:00'")),
+        (timestamp, "string", json!("2026-01-01 10:00:00 CET"), Rejected("time zone")),
+        (timestamp, "NanoTimestamp", json!(AT * 1_000_000 + 1), Rounded("'2026-03-04 15:30:00'")),
+        ("date", "string", json!("2026-03-04T00:00:00+09:00"), Rounded("'2026-03-03'")),
         ("int", "Decimal", json!("100.00"), Exact("100")),
         ("int", "Decimal", json!("1.50"), Rounded("2")),
         ("int", "string", json!("00501"), Rounded("501")),
@@ -228,8 +233,8 @@ fn standard_cases(timestamp: &'static str) -> Vec<(&'static str, &'static str, J
         (timestamp, "ZonedTimestamp", json!("2026-03-04T15:30:00.000001Z"), Exact("'2026-03-04 15:30:00.000001'")),
         ("time(0)", "Time", json!(1_001), Rounded("'00:00:01'")),
         ("time", "Time", json!(86_400_000), Exact("'24:00:00'")),
-        ("decimal(9,2)", "double", json!(0.1 + 0.2), Exact("0.3")),
-        ("time(6)", "string", json!("10:00:00.000001001"), Exact("'10:00:00.000001'")),
+        ("decimal(9,2)", "double", json!(0.1 + 0.2), Rounded("0.3")),
+        ("time(6)", "string", json!("10:00:00.000001001"), Rounded("'10:00:00.000001'")),
         ("time(6)", "string", json!("2026-03-04 10:00:00"), Rounded("'10:00:00'")),
         ("varchar(2)", "string", json!("abc"), Rejected("ALTER TABLE")),
         ("varchar(2)", "string", json!("ab "), Rounded("'ab'")),
@@ -265,10 +270,12 @@ fn sqlite_stores_exact_values() {
         run("DROP TABLE t0; CREATE TABLE t0 (id int PRIMARY KEY, v NUMERIC)");
         names(put(&mut sink, vec![row("t0", 1, "Decimal", long)]).await, &["table t0, column v", "TEXT"]);
         target.has(0, "t0");
-        super::keys::reports_merged_strings(&target, &["text COLLATE NOCASE"]).await;
-        super::keys::reports_merged_notations(
+        super::keys::keeps_spellings_apart(&target, &["text COLLATE NOCASE"]).await;
+        creates_columns_for_every_value(&target).await;
+        super::unavailable::leaves_columns_unchanged(&target).await;
+        super::keys::keeps_notations_apart(
             &target,
-            &[("STRING", ["1e3", "1000", "100"]), ("REAL", ["0", "-0.0", "a"])],
+            &[("STRING", ["1000", "1e3", "100"]), ("REAL", ["0", "-0.0", "a"])],
         )
         .await;
     });
@@ -292,6 +299,8 @@ fn postgresql_stores_exact_values() {
             ("uuid", "string", json!("0".repeat(32)), Exact("'00000000-0000-0000-0000-000000000000'")),
             ("jsonb", "string", json!("[1]"), Exact("'[1]'")),
             ("state", "string", json!("new"), Exact("'new'")),
+            ("timestamp(0)", "string", json!("2026-12-31T23:59:59.6"), Rounded("'2027-01-01'")),
+            ("numeric", "string", json!("00501"), Rounded("501")),
             ("price", "string", json!("1.2345"), Rounded("1.23")),
             ("numeric(9,2)[]", "array", json!([1.234]), Rounded("'{1.23}'")),
         ]);
@@ -307,20 +316,34 @@ fn postgresql_stores_exact_values() {
         }
         target.has(4, "d");
         rejects_inexact_keys(&target, "timestamp(6)").await;
-        rejects_only_offsets_that_can_merge(&target).await;
-        checks_a_repeated_hour_under_both_names(&target, "public", "timestamp").await;
+        creates_columns_for_every_value(&target).await;
+        super::unavailable::leaves_columns_unchanged(&target).await;
         run("CREATE EXTENSION citext; CREATE DOMAIN email AS citext;
              CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false)");
-        super::keys::reports_merged_strings(&target, &["citext", "email", "varchar(9) COLLATE nocase"]).await;
+        super::keys::keeps_spellings_apart(&target, &["citext", "email", "varchar(9) COLLATE nocase"]).await;
         checks_an_alter_that_blocks_the_write(&target).await;
         super::source::copies_special_times(&target).await;
         super::source::copies_every_type(&target).await;
         super::source::reads_dates_once(&target).await;
-        let notations =
-            [("numeric", ["1.1", "1.10", "-1.1"]), ("char(5)", ["abc", "abc ", " abc"]), ("int", ["1", "+1", "10"])];
-        super::keys::reports_merged_notations(&target, &notations).await;
-        super::keys::checks_times_without_separators(&target).await;
-        super::keys::writes_without_access_to_collations(&target).await;
+        let notations = [
+            ("numeric", ["1.10", "1.1", "2.5"]),
+            ("numeric(9,2)", ["1.10", "1.1", "-1.10"]),
+            ("char(4)", ["abc ", "abc", " abc"]),
+            ("int", ["1", "+1", "10"]),
+            ("inet", ["::1", "0::1", "10.0.0.1"]),
+            (
+                "uuid",
+                [
+                    "0000000a-0000-0000-0000-000000000000",
+                    "0000000A-0000-0000-0000-000000000000",
+                    "0000000b-0000-0000-0000-000000000000",
+                ],
+            ),
+            ("date", ["20261025", "20261025T021000Z", "2026-10-26"]),
+            ("timestamptz", ["2026-10-25T02:30:00Z", "2026-10-25T02:30:00.000000200Z", "2026-10-25T02:30:00+02:00"]),
+        ];
+        super::keys::keeps_notations_apart(&target, &notations).await;
+        super::keys::needs_access_to_collations(&target).await;
     });
 }
 
@@ -342,22 +365,28 @@ async fn stores_exact_values(make: Make) {
     let target = Target::new(&url, &server.login(), &run);
     let mut cases = standard_cases("datetime(6)");
     cases.push(("float(10,2)", "double", json!(1_234_567.89), Rejected("exactly")));
+    cases.push(("enum('a','B')", "string", json!("B"), Exact("'B'")));
+    cases.push(("enum('a','B')", "string", json!("b"), Rounded("'B'")));
+    cases.push(("set('a','b')", "string", json!("a,b"), Exact("'a,b'")));
+    cases.push(("set('a','b')", "string", json!("b,a"), Rounded("'a,b'")));
+    cases.push(("binary(3)", "bytes", json!("AgE="), Rounded("X'020100'")));
+    cases.push(("timestamp NOT NULL", "string", Json::Null, Rejected("null")));
     target.stores(cases).await;
     run("CREATE TABLE plain (id int AUTO_INCREMENT PRIMARY KEY, v tinyint) ENGINE=MyISAM");
     let rows = vec![row("plain", 0, "int64", json!(1)), row("plain", 5, "int64", json!(300))];
     names(put(&mut target.sink(&[]), rows).await, &["table plain", "'v'"]);
     target.has(0, "plain WHERE id <> 0");
-    run("CREATE TABLE longer (id int, v int, PRIMARY KEY (id, v))");
-    put(&mut target.sink(&[CREATE, ("errors.tolerance", "all")]), vec![row("longer", 1, "int64", json!(1))])
-        .await
-        .unwrap();
-    target.has(1, "longer");
     target.keeps_null_and_rejects_a_changed_key().await;
     target.follows_type_changes("MODIFY v", "datetime").await;
     target.writes_large_batches().await;
     keeps_similar_keys_apart(&target).await;
     rejects_inexact_keys(&target, "datetime(6)").await;
-    checks_a_repeated_hour_under_both_names(&target, "shop", "datetime").await;
+    let notations =
+        [("decimal(9,2)", ["1.10", "1.1", "-1.10"]), ("char(5)", ["abc", "abc ", " abc"]), ("int", ["0", "abc", "10"])];
+    super::keys::keeps_notations_apart(&target, &notations).await;
+    run("ALTER DATABASE CHARACTER SET latin1");
+    creates_columns_for_every_value(&target).await;
+    super::unavailable::leaves_columns_unchanged(&target).await;
     checks_views_and_tables_without_transactions(&target).await;
     super::source::reads_dates_once(&target).await;
 }
@@ -376,14 +405,9 @@ async fn rejects_the_second_key(target: &Target<'_>, table: &str, (column, kind,
         names(put(&mut target.sink(&[BERLIN]), records).await, &[table, "column id", LOSSY_KEYS.0]);
     }
     target.has(1, &format!("{table} WHERE v = 0"));
-    for accepts in [LOSSY, LOSSY_KEYS] {
-        let task = ottla_env::diagnostic::Diagnostics::default();
-        task.scope(put(&mut target.sink(&[BERLIN, accepts]), upsert(1))).await.unwrap();
-        assert!(task.list().iter().any(|entry| entry.code == "key_changed"), "{keys}");
-        target.has(0, &format!("{table} WHERE v = 0"));
-    }
-    (target.run)(&format!("DELETE FROM {table}"));
-    put(&mut target.sink(&[BERLIN, ("insert.mode", "insert"), ("delete.enabled", "false")]), upsert(1)).await.unwrap();
+    names(put(&mut target.sink(&[BERLIN, LOSSY]), upsert(1)).await, &[LOSSY_KEYS.0]);
+    put(&mut target.sink(&[BERLIN, LOSSY_KEYS]), upsert(1)).await.unwrap();
+    target.has(0, &format!("{table} WHERE v = 0"));
 }
 
 async fn rejects_inexact_keys(target: &Target<'_>, timestamp: &str) {
@@ -394,96 +418,30 @@ async fn rejects_inexact_keys(target: &Target<'_>, timestamp: &str) {
         ("decimal(9,2)", "double", json!([0.3, 0.1 + 0.2])),
         (timestamp, "Timestamp", json!([REPEATED + 3_600_000, REPEATED])),
         (timestamp, "NanoTimestamp", json!([AT * 1_000_000, AT * 1_000_000 + 1])),
+        (timestamp, "string", json!(["2026-10-25T02:30:00+01:00", "2026-10-25T02:30:00+02:00"])),
         ("time(6)", "string", json!(["10:00:00.000001", "10:00:00.000001001"])),
     ];
     for (index, case) in cases.into_iter().enumerate() {
         rejects_the_second_key(target, &format!("k{index}"), case).await;
     }
-    let cases = [
-        (timestamp, "Timestamp", json!([REPEATED, REPEATED + 3_600_000])),
-        (timestamp, "NanoTimestamp", json!([AT * 1_000_000 + 1, AT * 1_000_000 + 2])),
-        ("decimal(9,2)", "double", json!([0.1 + 0.2, 0.3])),
-    ];
-    for (index, case) in cases.into_iter().enumerate() {
-        accepts_changed_keys_until_they_collide(target, &format!("pair{index}"), case).await;
-    }
 }
 
-/// The column changes the first value, and stores the second like it.
-async fn accepts_changed_keys_until_they_collide(target: &Target<'_>, table: &str, case: (&str, &str, Json)) {
-    let (column, kind, values) = case;
-    (target.run)(&format!("CREATE TABLE {table} (id int, part {column}, v int, PRIMARY KEY (id, part))"));
-    let upsert = |id: i64, index: usize| {
-        let key = data(&[("id", "int64", json!(id)), ("part", kind, values[index].clone())]);
-        vec![record(table, key, data(&[("v", "int64", json!(id))]))]
-    };
-    let task = ottla_env::diagnostic::Diagnostics::default();
-    for records in [upsert(1, 0), upsert(2, 1), upsert(1, 0)] {
-        task.scope(put(&mut target.sink(&[BERLIN]), records)).await.unwrap();
-    }
-    assert!(task.list().iter().any(|entry| entry.code == "key_changed"), "{values}");
-    names(put(&mut target.sink(&[BERLIN]), upsert(1, 1)).await, &["column part", "earlier key"]);
-    names(put(&mut target.sink(&[BERLIN, (LOSSY_KEYS.0, "false")]), upsert(3, 0)).await, &["column part"]);
-    target.has(2, table);
-}
+async fn creates_columns_for_every_value(target: &Target<'_>) {
+    let (text, number) = ("😀".repeat(20_000), format!("1.{}1", "0".repeat(40)));
+    let key = data(&[("id", "string", json!("😀".repeat(300))), ("part", "int64", json!(1))]);
+    let value = data(&[
+        ("t", "string", json!(text)),
+        ("b", "bytes", json!("AAAA".repeat(30_000))),
+        ("n", "Decimal", json!(number)),
+    ]);
+    let mut sink = target.sink(&[CREATE]);
+    put(&mut sink, vec![record("roomy", key, value)]).await.unwrap();
+    target.has(1, &format!("roomy WHERE length(b) = 90000 AND length(t) >= 20000 AND n = '{number}'"));
 
-/// The later instant is reported on its own, and collides with the earlier one under the table's qualified name.
-async fn checks_a_repeated_hour_under_both_names(target: &Target<'_>, schema: &str, timestamp: &str) {
-    (target.run)(&format!("CREATE TABLE repeated (id {timestamp} PRIMARY KEY, v int)"));
-    let upsert = |hours: i64| keyed("repeated", "Timestamp", &json!(REPEATED + hours * 3_600_000), 0);
-    for (hours, allows, is_reported) in [(2, "auto", false), (1, "auto", true), (1, "true", true), (1, "false", false)]
-    {
-        let task = ottla_env::diagnostic::Diagnostics::default();
-        task.scope(put(&mut target.sink(&[BERLIN, (LOSSY_KEYS.0, allows)]), upsert(hours))).await.unwrap();
-        assert_eq!(task.list().iter().any(|entry| entry.code == "key_changed"), is_reported, "{hours}, {allows}");
-    }
-    let qualified = format!("{schema}.repeated");
-    names(put(&mut target.sink(&[BERLIN, ("table.name.format", &qualified)]), upsert(0)).await, &["earlier key"]);
-}
-
-async fn rejects_only_offsets_that_can_merge(target: &Target<'_>) {
-    for (table, column, keys) in [
-        ("z1", "timestamp", json!(["2026-10-25T02:30:00Z", "2026-10-25T02:30:00+02:00"])),
-        ("z2", "timestamp", json!(["2026-10-25 02:30:00 CEST", "2026-10-25 02:30:00 CET"])),
-        ("z3", "date", json!(["2026-10-25T00:00:00+02:00", "2026-10-25T00:00:00Z"])),
-        ("z4", "time", json!(["10:00+01", "10:00:00-01"])),
-    ] {
-        rejects_the_second_key(target, table, (column, "string", keys)).await;
-    }
-    let (tokyo, exact) = (json!(["2026-10-25T02:30:00+09:00", "2026-10-25T02:31:00+09:00"]), (LOSSY_KEYS.0, "false"));
-    for (table, column, kind, keys, own) in [
-        ("z5", "timestamp", "string", &tokyo, &[][..]),
-        ("z6", "timestamp", "string", &tokyo, &[STRICT, LOSSY_KEYS][..]),
-        ("z10", "timestamp", "string", &json!(["2026-10-25T02:10+02:00", "2026-10-25T02:40+01:00"]), &[][..]),
-        ("z11", "timestamp", "string", &json!(["2026-10-25T02:10Z", "2026-10-25T02:40Z"]), &[STRICT, BERLIN][..]),
-        ("z7", "timestamp", "string", &tokyo, &[exact, (BERLIN.0, "Asia/Tokyo")][..]),
-        ("z8", "date", "string", &json!(["2026-10-25T00:00:00+02:00", "2026-10-26T00:00:00+01:00"]), &[][..]),
-        ("z9", "timestamptz", "Timestamp", &json!([REPEATED, REPEATED + 3_600_000]), &[BERLIN, exact][..]),
-    ] {
-        (target.run)(&format!("CREATE TABLE {table} (id {column} PRIMARY KEY, v int)"));
-        for index in [0, 1, 0] {
-            put(&mut target.sink(own), keyed(table, kind, &keys[index], index)).await.unwrap();
-        }
-        target.has(2, table);
-    }
-    for zone in ["UTC", "Asia/Tokyo"] {
-        let mut sink = target.sink(&[STRICT, (BERLIN.0, zone)]);
-        put(&mut sink, keyed("z5", "string", &tokyo[0], 0)).await.unwrap();
-        let colliding = keyed("z5", "string", &json!("2026-10-25T02:30:00+08:00"), 0);
-        names(put(&mut sink, colliding).await, &["column id", "earlier key"]);
-    }
-    let nanos = json!(["2026-10-25T02:30:00.0000009Z", "2026-10-25T03:30:00.0000011+01:00"]);
-    accepts_changed_keys_until_they_collide(target, "z12", ("timestamptz", "string", nanos)).await;
-    let offsets = [json!("2026-10-25T02:30+02:00"), json!("2026-10-25T02:30Z")];
-    (target.run)("CREATE TABLE altered (id timestamp PRIMARY KEY, v int)");
-    let mut sink = target.sink(&[]);
-    put(&mut sink, keyed("altered", "string", &offsets[0], 0)).await.unwrap();
-    names(put(&mut sink, keyed("altered", "string", &offsets[1], 1)).await, &["earlier key"]);
-    (target.run)("ALTER TABLE altered ALTER id TYPE timestamptz USING id AT TIME ZONE INTERVAL '2 hours'");
-    put(&mut sink, keyed("altered", "string", &offsets[1], 1)).await.unwrap();
-    target.has(2, "altered");
-    target.has(1, "z5 WHERE id = '2026-10-25 02:30'");
-    names(put(&mut target.sink(&[exact]), keyed("z5", "string", &tokyo[0], 0)).await, &["column id", BERLIN.0]);
+    put(&mut sink, vec![row("units", 1, "MicroTimestamp", json!(1))]).await.unwrap();
+    let error = sink.put(batch([row("units", 2, "NanoTimestamp", json!(1))])).await.unwrap_err();
+    assert!(!error.is_retriable() && error.to_string().contains("column v: the time unit"), "{error}");
+    target.has(1, "units");
 }
 
 async fn checks_an_alter_that_blocks_the_write(target: &Target<'_>) {
@@ -533,7 +491,7 @@ async fn checks_views_and_tables_without_transactions(target: &Target<'_>) {
 async fn keeps_similar_keys_apart(target: &Target<'_>) {
     let key = |id: &str| data(&[("id", "string", json!(id))]);
     let upsert = |table, id, value: i64| record(table, key(id), data(&[("v", "int64", json!(value))]));
-    let mut sink = target.sink(&[CREATE, STRICT]);
+    let mut sink = target.sink(&[CREATE]);
     put(&mut sink, ["aB", "Ab", "aB ", "äB"].map(|id| upsert("created", id, 1)).into()).await.unwrap();
     target.has(4, "created");
 
@@ -552,18 +510,19 @@ async fn keeps_similar_keys_apart(target: &Target<'_>) {
         target.has(0, "old");
     }
     let mut restricted = target.sink(&[("connection.user", "writer"), ("connection.password", "w")]);
-    put(&mut restricted, vec![upsert("old", "a", 1), upsert("old", "a", 2)]).await.unwrap();
-    put(&mut target.sink(&[LOSSY]), vec![upsert("old", "A", 3), upsert("old", "other", 3)]).await.unwrap();
+    names(put(&mut restricted, vec![upsert("old", "a", 1)]).await, &["grant SELECT on column id"]);
+    put(&mut target.sink(&[LOSSY_KEYS]), vec![upsert("old", "a", 1), upsert("old", "A", 3), upsert("old", "other", 3)])
+        .await
+        .unwrap();
     target.has(1, "old WHERE v = 3");
     names(put(&mut target.sink(&[]), vec![upsert("old", "replayed", 3)]).await, &["unique index", LOSSY_KEYS.0]);
-    let task = ottla_env::diagnostic::Diagnostics::default();
-    task.scope(put(&mut target.sink(&[LOSSY_KEYS]), vec![upsert("old", "replayed", 3)])).await.unwrap();
-    assert!(task.list().iter().any(|entry| entry.code == "secondary_unique_index" && entry.subject == "old.v"));
     names(put(&mut target.sink(&[]), vec![upsert("old", "A", 4)]).await, &["collation"]);
 
     let columns = "(id varchar(9), v int, PRIMARY KEY (id, v))";
     (target.run)(&format!("CREATE TABLE whole {columns}; CREATE TABLE split {columns} PARTITION BY HASH (v)"));
     names(put(&mut target.sink(&[CREATE]), vec![upsert("whole", "a", 1)]).await, &["no unique index"]);
     put(&mut target.sink(&[CREATE]), vec![upsert("split", "a", 1), upsert("split", "a", 1)]).await.unwrap();
+    let error = target.sink(&[("errors.tolerance", "all")]).put(batch([upsert("split", "a", 2)])).await.unwrap_err();
+    assert!(error.to_string().contains("no unique index"), "{error}");
     target.has(1, "split");
 }

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
@@ -22,7 +21,7 @@ use ottla_env::time;
 use self::mysql::Mysql;
 use self::postgres::Postgres;
 use self::sqlite::Sqlite;
-pub(super) use self::violation::Violation;
+pub(super) use self::violation::{Subject, Violation};
 use super::clock::Clock;
 use super::dialect::Dialect;
 use super::url::DatabaseUrl;
@@ -52,37 +51,41 @@ impl Write {
     }
 }
 
-/// By the places of their writes. MySQL has none, because its statements compare the keys themselves.
+/// By the places of their writes.
 pub(super) type Probes = BTreeMap<usize, Arc<Probe>>;
 
-/// A query that runs before a write, and returns a row if the write would change the row of a different key.
+/// A query that returns a row if a write has not stored its record in the one row with exactly its key.
+///
+/// It runs after the write, whose lock makes the rows of concurrent transactions visible to it.
 #[derive(Debug)]
 pub(super) struct Probe {
     pub(super) sql: Arc<str>,
     /// The query takes this many of the write's first values.
     pub(super) parameters: usize,
-    /// The error for such a write, unless it is allowed.
-    pub(super) rejection: Option<DataError>,
-    /// The number of such writes in the current transaction.
-    pub(super) matches: AtomicU64,
+    /// The error for such a write.
+    pub(super) rejection: DataError,
 }
 
 impl Probe {
-    fn record_match(&self, place: usize) -> Result<(), WriteError> {
-        self.matches.fetch_add(1, Ordering::Relaxed);
-        self.rejection.clone().map_or(Ok(()), |cause| Err(WriteError { place: Some(place), ..cause.into() }))
+    fn error(&self, place: usize) -> WriteError {
+        WriteError { place: Some(place), violation: Some(Violation::OtherKey), ..self.rejection.clone().into() }
     }
 }
 
 /// A successful write, by its place, that may not have stored its record as intended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Effect {
     /// The statement has matched no row.
     NoRow(usize),
-    /// So many upserts from this one on, which have the same SQL, have overwritten the row of another key.
-    OtherRows(usize, u64),
-    /// The ON CONFLICT clause of a SQLite table has deleted another row, or discarded this one.
-    Conflict(usize),
+    /// The ON CONFLICT clause of a SQLite table has resolved a violation.
+    Conflict(usize, Option<Violation>, Option<Subject>),
+}
+
+impl Effect {
+    pub(super) fn place(&self) -> usize {
+        let (Self::NoRow(place) | Self::Conflict(place, ..)) = self;
+        *place
+    }
 }
 
 /// Nothing of a transaction is written: one of its statements has failed, or the transaction itself.
@@ -93,14 +96,13 @@ pub(super) struct WriteError {
     /// The index of the rejected value in the statement, if it is known.
     pub(super) parameter: Option<usize>,
     pub(super) violation: Option<Violation>,
-    /// MySQL only: the index that has a duplicate, or the column whose value is out of range.
-    pub(super) object: Option<Box<str>>,
+    pub(super) subject: Option<Box<Subject>>,
     pub(super) cause: DataError,
 }
 
 impl From<DataError> for WriteError {
     fn from(cause: DataError) -> Self {
-        Self { place: None, parameter: None, violation: None, object: None, cause }
+        Self { place: None, parameter: None, violation: None, subject: None, cause }
     }
 }
 
@@ -223,7 +225,9 @@ impl Database {
             Self::Postgres(database) => {
                 database.write(writes.get(range.clone()).unwrap_or_default(), range.start, &probes).await
             }
-            Self::Mysql(database) => database.write(writes.get(range.clone()).unwrap_or_default(), range.start).await,
+            Self::Mysql(database) => {
+                database.write(writes.get(range.clone()).unwrap_or_default(), range.start, &probes).await
+            }
             Self::Sqlite(database) => database.write(Arc::clone(writes), range, probes).await,
         }
     }

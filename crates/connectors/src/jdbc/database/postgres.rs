@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -116,9 +115,6 @@ impl Postgres {
         if matches!(outcome, Err(WriteError { place: None, .. }))
             && self.execute(&format!("ROLLBACK; {BEGIN}")).await.is_ok()
         {
-            for probe in probes.values() {
-                probe.matches.store(0, Ordering::Relaxed);
-            }
             outcome = self.write_all(writes, first, probes, false).await;
         }
         if outcome.is_err() {
@@ -154,16 +150,16 @@ impl Postgres {
             let mut statements = Vec::with_capacity(groups.len());
             for rows in groups {
                 let place = (rows.len() == 1).then_some(next);
-                if let Some(probe) = probes.get(&next) {
-                    let statement = self.prepare(&probe.sql).await.map_err(|cause| failed(place, cause))?;
-                    statements.push((statement, rows, place, Some(probe)));
-                }
                 let statement = match rows {
                     [] => continue,
                     [write] => self.prepare(&write.sql).await,
                     [write, ..] => self.prepare_multi_row(write).await,
                 };
                 statements.push((statement.map_err(|cause| failed(place, cause))?, rows, place, None));
+                if let Some(probe) = probes.get(&next) {
+                    let statement = self.prepare(&probe.sql).await.map_err(|cause| failed(place, cause))?;
+                    statements.push((statement, rows, place, Some(probe)));
+                }
                 next += rows.len();
             }
             // The statements are sent in order without waiting for each other.
@@ -186,7 +182,7 @@ impl Postgres {
             for (outcome, &(_, _, place, probe)) in outcomes.into_iter().zip(&statements) {
                 let count = outcome.map_err(|cause| failed(place, cause))?;
                 match (count, probe, place) {
-                    (1.., Some(probe), Some(place)) => probe.record_match(place)?,
+                    (1.., Some(probe), Some(place)) => return Err(probe.error(place)),
                     (0, None, Some(place)) => effects.push(Effect::NoRow(place)),
                     _ => {}
                 }

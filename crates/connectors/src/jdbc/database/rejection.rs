@@ -3,7 +3,7 @@
 use ottla_connect_api::{DataError, ErrorClass};
 use rusqlite::ErrorCode;
 
-use super::{Violation, WriteError, sqlite};
+use super::{Subject, Violation, WriteError, sqlite};
 use crate::database::{mysql, postgres};
 
 /// The routines of PostgreSQL that report an oversized row, index entry or text search vector. Their SQLSTATE, 54000,
@@ -32,7 +32,8 @@ pub(super) fn of_postgres(error: tokio_postgres::Error) -> WriteError {
     let (parameter, violation) = (rejected_parameter(&error), Violation::of_postgres(&error));
     let is_of_record = parameter.is_some()
         || error.as_db_error().is_some_and(|error| is_of_postgres_record(error.code().code(), error.routine()));
-    WriteError { parameter, ..write_error(postgres::classify(error), is_of_record, violation) }
+    let subject = Subject::of_postgres(&error).map(Box::new);
+    WriteError { parameter, subject, ..write_error(postgres::classify(error), is_of_record, violation) }
 }
 
 /// For CREATE TABLE and ALTER TABLE, where only an event trigger raises errors. It does not see the record.
@@ -47,7 +48,8 @@ fn is_raised(routine: Option<&str>) -> bool {
 
 /// The index of the value that the server could not parse, from a context such as `unnamed portal parameter $2`.
 fn rejected_parameter(error: &tokio_postgres::Error) -> Option<usize> {
-    let (_, rest) = error.as_db_error()?.where_()?.rsplit_once("portal parameter $")?;
+    // The inner contexts on earlier lines can contain values.
+    let rest = error.as_db_error()?.where_()?.lines().next_back()?.strip_prefix("unnamed portal parameter $")?;
     rest.split(' ').next()?.parse::<usize>().ok()?.checked_sub(1)
 }
 
@@ -59,8 +61,8 @@ fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
         "22003" if matches!(routine, Some("int84" | "int82")) => false,
         // The table lacks a partition, typically for all new rows.
         "23514" if routine == Some("ExecFindPartition") => false,
-        // A view's CHECK OPTION, a trigger's RAISE, a repeated field name, and too many fields.
-        "44000" | "P0001" | "42701" | "54011" => true,
+        // A view's CHECK OPTION, a trigger's RAISE or SELECT INTO STRICT, a repeated field name, and too many fields.
+        "44000" | "P0001" | "P0002" | "P0003" | "42701" | "54011" => true,
         "54000" => routine.is_some_and(|routine| SIZE_CHECKS.contains(&routine)),
         _ if is_raised(routine) => !SERVER_CLASSES.iter().any(|class| state.starts_with(class)),
         _ => state.starts_with("22") || state.starts_with("23"),
@@ -72,22 +74,18 @@ pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
     let is_of_record = matches!(&error, mysql_async::Error::Server(error) if match error.code {
         // MariaDB has run out of AUTO_INCREMENT values.
         167 => false,
-        // The sink's comparison of keys, a missing value, and one that its column cannot store.
-        1242 | 1265 | 1300 | 1364..=1367 | 1423 | 3988 => true,
+        // An ambiguous name in a trigger, and a column without a default that the statement does not set.
+        1052 | 1364 | 1423 => false,
+        // The sink's comparison of keys, and a value that its column cannot store.
+        1242 | 1265 | 1300 | 1365..=1367 | 3988 => true,
         // A view's CHECK OPTION, a trigger's SIGNAL, and a CHECK constraint.
         1369 | 1643 | 1644 | 3819 => true,
         // The name, the default, the number or the size of the record's fields.
         1059 | 1060 | 1067 | 1110 | 1117 | 1118 | 1166 => true,
         _ => error.state.starts_with("22") || error.state.starts_with("23") || is_signaled(&error.state),
     });
-    let object = match &error {
-        // The name is the last quoted part of these messages.
-        mysql_async::Error::Server(error) if matches!(error.code, 1062 | 1264) => {
-            error.message.rsplit('\'').nth(1).map(Box::from)
-        }
-        _ => None,
-    };
-    WriteError { object, ..write_error(mysql::classify(error), is_of_record, violation) }
+    let subject = Subject::of_mysql(&error).map(Box::new);
+    WriteError { subject, ..write_error(mysql::classify(error), is_of_record, violation) }
 }
 
 /// Whether an SQLSTATE is user-defined, and so comes from a SIGNAL, which can set any error number. Of the classes that
@@ -108,7 +106,8 @@ pub(super) fn of_sqlite(error: rusqlite::Error) -> WriteError {
     );
     // A function in a generated column, an index or a constraint has failed. SQLite has no specific code for that.
     let is_of_record = is_of_record || error.to_string().starts_with("malformed JSON");
-    write_error(sqlite::classify(error), is_of_record, violation)
+    let subject = Subject::of_sqlite(&error).map(Box::new);
+    WriteError { subject, ..write_error(sqlite::classify(error), is_of_record, violation) }
 }
 
 #[cfg(test)]
@@ -120,7 +119,7 @@ mod tests {
     #[test]
     fn only_listed_errors_of_postgresql_reject_a_record() {
         for (states, expected) in [
-            (&["22001", "22P02", "23502", "23505", "44000", "P0001"][..], true),
+            (&["22001", "22P02", "23502", "23505", "44000", "P0001", "P0002", "P0003"][..], true),
             (&["42501", "42P01", "42P10", "55000", "0A000", "XX001", "2200H", "54000", "53100", "ZZ999"], false),
         ] {
             for state in states {
@@ -138,7 +137,7 @@ mod tests {
             (&[(1062, "23000"), (1406, "22001"), (1366, "HY000"), (3819, "HY000"), (1644, "45000")][..], InvalidRecord),
             (&[(1114, "HY000"), (1142, "42000"), (1030, "HY000"), (1146, "42S02"), (9999, "HY000")], NeedsOperator),
             (&[(1643, "02000"), (30001, "45000"), (5001, "U0001")], InvalidRecord),
-            (&[(1969, "70100"), (1399, "XAE07"), (3548, "SR001")], NeedsOperator),
+            (&[(1052, "23000"), (1364, "HY000"), (1969, "70100"), (1399, "XAE07"), (3548, "SR001")], NeedsOperator),
             (&[(1213, "40001"), (1290, "HY000")], Retriable),
         ] {
             for &(code, state) in errors {

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::super::value::{Cell, DAY_US, parse_time, parse_timestamp, timestamp_ms, timestamp_us};
 use super::rejection::of_sqlite as write_error;
-use super::{Column, Effect, Kind, Probes, Selected, Violation, Write, WriteError};
+use super::{Column, Effect, Kind, Probes, Selected, Subject, Violation, Write, WriteError};
 use crate::database::server_error;
 
 /// How long a statement waits for the transaction of another process.
@@ -166,6 +166,27 @@ fn write(
             })
         });
         let values = values.collect::<Result<Vec<Value>, _>>()?;
+        // The total includes the changes by the trigger of a view.
+        let changes = transaction.total_changes();
+        match statement.execute(params_from_iter(&values)) {
+            Ok(_) if transaction.total_changes() == changes => effects.push(Effect::NoRow(place)),
+            Ok(_) => {}
+            Err(conflict) if is_conflict(&conflict) && !transaction.is_autocommit() => {
+                transaction
+                    .execute(&write.sql, params_from_iter(&values))
+                    .map_err(|error| failed(write_error(error)))?;
+                if is_in_target(&conflict, &write.sql) {
+                    effects.push(Effect::Conflict(
+                        place,
+                        Violation::of_sqlite(&conflict),
+                        Subject::of_sqlite(&conflict),
+                    ));
+                } else if transaction.total_changes() == changes {
+                    effects.push(Effect::NoRow(place));
+                }
+            }
+            Err(error) => return Err(failed(write_error(error))),
+        }
         if let Some(probe) = probes.get(&place) {
             let mut query = match last_probe.take() {
                 Some((sql, query)) if *sql == probe.sql => query,
@@ -173,27 +194,9 @@ fn write(
             };
             let key = params_from_iter(values.iter().take(probe.parameters));
             if query.exists(key).map_err(|error| failed(write_error(error)))? {
-                probe.record_match(place)?;
+                return Err(probe.error(place));
             }
             last_probe = Some((&probe.sql, query));
-        }
-        // The total includes the changes by the trigger of a view.
-        let changes = transaction.total_changes();
-        match statement.execute(params_from_iter(&values)) {
-            Ok(_) if transaction.total_changes() == changes => effects.push(Effect::NoRow(place)),
-            Ok(_) => {}
-            Err(conflict) if is_conflict(&conflict) && !transaction.is_autocommit() => {
-                let count = transaction
-                    .execute(&write.sql, params_from_iter(&values))
-                    .map_err(|error| failed(write_error(error)))?;
-                let is_loss = count == 0 || Violation::of_sqlite(&conflict) == Some(Violation::Duplicate);
-                if is_loss && is_in_target(&conflict, &write.sql) {
-                    effects.push(Effect::Conflict(place));
-                } else if transaction.total_changes() == changes {
-                    effects.push(Effect::NoRow(place));
-                }
-            }
-            Err(error) => return Err(failed(write_error(error))),
         }
         last = Some((&write.sql, statement));
     }

@@ -2,7 +2,7 @@
 
 use ottla_connect_api::DataError;
 
-use super::super::database::Database;
+use super::super::database::{Database, Subject};
 use super::super::dialect::{Dialect, Sql};
 use super::super::table::TableName;
 use super::super::value::Cell;
@@ -17,7 +17,7 @@ const POSTGRES_COLUMNS: &str = "SELECT attname, (\
         SELECT typbasetype, typtypmod, depth + 1 FROM types, \
         LATERAL (SELECT typbasetype, typtypmod FROM pg_catalog.pg_type WHERE oid = id AND typtype = 'd' LIMIT 1) base) \
       SELECT format_type(id, modifier) FROM types ORDER BY depth DESC LIMIT 1\
-    ), concat_ws(' ', attrelid, attname, atttypid, atttypmod, attcollation), ''::text, attrelid::text \
+    ), concat_ws(' ', attrelid, attname, atttypid, atttypmod, attcollation), ''::text \
     FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
 /// Follows SELECT. Returns the third column of [`POSTGRES_COLUMNS`], concatenated, for each of several tables.
 const POSTGRES_SIGNATURES: &str = "array_to_string(ARRAY(\
@@ -34,6 +34,16 @@ const POSTGRES_PLAIN: &str = "coalesce((SELECT 'plain ' FROM pg_catalog.pg_class
     AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_depend part JOIN pg_catalog.pg_depend used USING (classid, objid) \
       WHERE part.refclassid = c.tableoid AND part.refobjid = c.oid \
       AND used.refclassid = 'pg_catalog.pg_proc'::regclass)), '')";
+/// The columns of a [`Subject::Postgres`], and whether each is generated. An index on an expression has none.
+/// `attgenerated` is read from JSON because it is missing before PostgreSQL 12.
+const POSTGRES_SUBJECT: &str = "SELECT attname::text, coalesce(row_to_json(a)->>'attgenerated', '') \
+    FROM pg_catalog.pg_attribute a WHERE attrelid = to_regclass(format('%I.%I', $1::text, $2::text)) \
+    AND (attname::text = $3::text OR attnum IN (\
+      SELECT unnest(conkey) FROM pg_catalog.pg_constraint WHERE conrelid = attrelid AND conname::text = $4::text UNION \
+      SELECT unnest(indkey::int2[]) FROM pg_catalog.pg_index WHERE indrelid = attrelid AND indexprs IS NULL \
+        AND indexrelid = to_regclass(format('%I.%I', $1::text, coalesce(nullif($4::text, ''), $2::text)))))";
+const MYSQL_CHECK: &str = "SELECT CAST(check_clause AS CHAR) FROM information_schema.check_constraints \
+    WHERE constraint_schema = COALESCE(?1, DATABASE()) AND constraint_name = ?2";
 const MYSQL_TABLE: &str = "table_schema = COALESCE(?1, DATABASE()) AND table_name = ?2 \
     AND (@@lower_case_table_names <> 0 OR CAST(table_name AS BINARY) = CAST(?2 AS BINARY))";
 /// The storage engines of MySQL and MariaDB that keep the rows of a failed statement or transaction.
@@ -50,22 +60,24 @@ pub(super) struct Column {
     pub(super) merges_strings: bool,
     /// MySQL only: whether the user has the SELECT privilege.
     pub(super) is_readable: bool,
+    /// MySQL only: whether the server computes it from other columns. SQLite's catalog omits such columns.
+    is_generated: bool,
 }
 
 /// The definition of a target table. A missing table has no columns.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Definition {
-    /// The same for all names of this table, such as `orders` and `public.orders`; in PostgreSQL, its OID.
-    pub(super) resolved_name: String,
     pub(super) columns: Vec<Column>,
     /// MySQL only: the columns of each unique index, and whether the index covers only a prefix of the column.
     pub(super) unique_keys: Vec<Vec<(String, bool)>>,
+    /// The names of `unique_keys`.
+    index_names: Vec<String>,
+    /// MySQL only: whether it is known to be a table. A view has no indexes in the catalog.
+    pub(super) is_table: bool,
     /// MySQL only: whether the table has partitions.
     pub(super) is_partitioned: bool,
     /// MySQL only: whether the storage engine is known to keep the rows of a failed statement or transaction.
     pub(super) lacks_rollback: bool,
-    /// MySQL only: the AUTO_INCREMENT column, and the names of the unique indexes on only that column.
-    pub(super) auto_increment: Option<(String, Vec<String>)>,
     /// PostgreSQL only: whether it is known to be an ordinary table without triggers, rules, row security or
     /// user-defined functions. With these, a multi-row INSERT can have another result than one for each row.
     pub(super) is_plain: bool,
@@ -103,6 +115,7 @@ impl Definition {
                 rows
             }
             Dialect::Mysql => {
+                definition.is_table = !signature.is_empty();
                 definition.is_partitioned =
                     signature.split_once("\n)").is_some_and(|(_, options)| options.contains("PARTITION BY "));
                 let engine = signature.split_once("\n) ENGINE=").and_then(|(_, rest)| rest.split_whitespace().next());
@@ -116,44 +129,32 @@ impl Definition {
                 for index in parts.chunk_by(|one, next| one.first() == next.first()) {
                     let columns = index.iter().map(|part| (text(part, 1).to_owned(), !text(part, 2).is_empty()));
                     definition.unique_keys.push(columns.collect());
+                    definition.index_names.extend(index.first().map(|part| text(part, 0).to_owned()));
                 }
                 let query = format!(
                     "SELECT column_name, CAST(column_type AS CHAR), privileges, IF(data_type IN ('enum', 'set'), NULL, collation_name), \
-                     CAST(CONCAT(table_schema, '.', table_name) AS CHAR), CAST(extra AS CHAR) \
+                     CAST(is_nullable AS CHAR), CAST(extra AS CHAR) \
                      FROM information_schema.columns WHERE {MYSQL_TABLE} ORDER BY ordinal_position"
                 );
-                let rows = database.catalog(&query, schema_and_name(table)).await?;
-                definition.auto_increment =
-                    rows.iter().find(|row| text(row, 5).contains("auto_increment")).map(|row| {
-                        let indexes = parts.chunk_by(|one, next| one.first() == next.first());
-                        let names = indexes.filter_map(|index| match index {
-                            [part] if text(part, 1) == text(row, 0) => Some(text(part, 0).to_owned()),
-                            _ => None,
-                        });
-                        (text(row, 0).to_owned(), names.collect())
-                    });
-                rows
+                database.catalog(&query, schema_and_name(table)).await?
             }
             Dialect::Sqlite => {
                 database.catalog("SELECT name, type FROM pragma_table_info(?2, ?1)", schema_and_name(table)).await?
             }
         };
-        definition.resolved_name = match sql.dialect {
-            Dialect::Sqlite => {
-                format!("{}.{}", table.schema.as_deref().unwrap_or("main"), table.name).to_ascii_lowercase()
-            }
-            _ => rows.first().map_or("", |row| text(row, 4)).to_owned(),
-        };
         for row in &rows {
             let collation = text(row, 3);
+            let mut kind = ColumnType::parse(sql.dialect, text(row, 1));
+            kind.replaces_null = text(row, 4) == "NO" && text(row, 1).starts_with("timestamp");
             definition.columns.push(Column {
                 name: text(row, 0).to_owned(),
-                kind: ColumnType::parse(sql.dialect, text(row, 1)),
+                kind,
                 declared: text(row, if is_postgres { 2 } else { 1 }).to_owned(),
                 merges_strings: !(collation.is_empty()
                     || collation.ends_with("_nopad_bin")
                     || collation.ends_with("_0900_bin")),
                 is_readable: text(row, 2).contains("select"),
+                is_generated: text(row, 5).contains(" GENERATED"),
             });
         }
         definition.collations = Collations::read(database, sql, table).await?;
@@ -166,6 +167,37 @@ impl Definition {
             && (self.is_plain || !earlier.is_plain)
             && self.collations == earlier.collations
             && earlier.columns.iter().all(|column| self.columns.contains(column))
+    }
+
+    /// The columns that a violation concerns. Empty if they are unknown, or if one is computed from others.
+    pub(super) async fn columns_of(
+        &self,
+        database: &mut Database,
+        sql: Sql,
+        table: &TableName,
+        subject: &Subject,
+    ) -> Result<Vec<String>, DataError> {
+        let names: Vec<String> = match subject {
+            Subject::Postgres(names) => {
+                let rows = database.optional_catalog(POSTGRES_SUBJECT, names.clone().map(Cell::Text).into()).await?;
+                let rows = rows.filter(|rows| rows.iter().all(|row| text(row, 1).is_empty())).unwrap_or_default();
+                return Ok(rows.iter().map(|row| text(row, 0).to_owned()).collect());
+            }
+            Subject::Columns(names) => names.clone(),
+            Subject::Index(index) => {
+                let indexes = self.index_names.iter().zip(&self.unique_keys).filter(|(name, _)| *name == index);
+                indexes.flat_map(|(_, parts)| parts).map(|(name, _)| name.clone()).collect()
+            }
+            Subject::Check(name) => {
+                let names = vec![table.schema.clone().map_or(Cell::Null, Cell::Text), Cell::Text(name.clone())];
+                let clauses =
+                    database.optional_catalog(MYSQL_CHECK, names).await?.unwrap_or_default().concat().concat();
+                let used = self.columns.iter().filter(|column| clauses.contains(&format!("`{}`", column.name)));
+                used.map(|column| column.name.clone()).collect()
+            }
+        };
+        let is_stored = |name: &String| self.column(sql, name).is_some_and(|column| !column.is_generated);
+        Ok(if names.iter().all(is_stored) { names } else { Vec::new() })
     }
 
     /// The column that a name in a statement refers to.
@@ -222,13 +254,12 @@ fn mysql_signature(statement: String) -> String {
     }
 }
 
-/// The binary collation for the character set of a new MySQL table, if possible one that compares trailing spaces.
-pub(super) async fn key_collation(database: &mut Database, table: &TableName) -> Result<Option<String>, DataError> {
+/// The binary collation for the keys of a new MySQL table, if possible one that compares trailing spaces.
+pub(super) async fn key_collation(database: &mut Database) -> Result<Option<String>, DataError> {
     if database.dialect() != Dialect::Mysql {
         return Ok(None);
     }
     let query = "SELECT collation_name FROM information_schema.collations \
-                 JOIN information_schema.schemata ON character_set_name = default_character_set_name \
-                 WHERE schema_name = COALESCE(?1, DATABASE()) AND collation_name LIKE '%bin'";
-    Ok(database.catalog(query, schema_and_name(table)).await?.into_iter().flatten().max_by_key(String::len))
+                 WHERE character_set_name = 'utf8mb4' AND collation_name LIKE '%bin'";
+    Ok(database.catalog(query, Vec::new()).await?.into_iter().flatten().max_by_key(String::len))
 }

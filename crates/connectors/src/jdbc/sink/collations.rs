@@ -75,15 +75,21 @@ impl Collations {
     }
 
     /// The conditions that a key selects a row, and that the row's own key differs, if a row can meet both.
-    pub(super) fn conditions(&self, sql: Sql, keys: &[&str], upserts: bool) -> Option<(String, String)> {
+    /// `keys` are the columns, each with the expression for its value.
+    pub(super) fn conditions(
+        &self,
+        sql: Sql,
+        keys: &[(&str, String)],
+        upserts: bool,
+    ) -> Option<(Vec<String>, Vec<String>)> {
         // An upsert compares keys as its index does. A view has no indexes in the catalog.
         let uses_index = upserts && self.comparisons.iter().any(|part| !part.index.is_empty());
         let groups = self.comparisons.chunk_by(|one, next| one.index == next.index);
         groups.filter(|parts| !uses_index || parts.len() == keys.len()).find_map(|parts| {
             let (mut equal, mut different) = (Vec::new(), Vec::new());
-            for (key, number) in keys.iter().zip(1..) {
+            for (key, value) in keys {
                 let part = parts.iter().find(|part| part.column == *key && part.index.is_empty() != uses_index)?;
-                let (name, value) = (Sql { quotes: true, ..sql }.name(key), sql.place(number));
+                let name = Sql { quotes: true, ..sql }.name(key);
                 equal.push(match upserts {
                     true => format!("{name} {} {} {value}", part.collation, part.operator),
                     false => format!("{name}={value}"),
@@ -95,7 +101,7 @@ impl Collations {
                     });
                 }
             }
-            (!different.is_empty()).then(|| (equal.join(" AND "), different.join(" OR ")))
+            (!different.is_empty()).then_some((equal, different))
         })
     }
 }

@@ -5,13 +5,16 @@ use ottla_connect_api::data::{Decimal, Schema, Type};
 
 use super::super::clock::Clock;
 use super::super::dialect::Dialect;
-use super::super::value::{Cell, DAY_US, parse_timestamp, timestamp_us};
-use super::notations;
+use super::super::value::{Cell, DAY_US, timestamp_us};
 use super::zones::ZonedText;
-use crate::database::collisions::{StoredKey, truncate};
-use crate::database::conversions::{Destination, Loss};
-use crate::database::precision::{Precision, rounded, time_unit};
-use crate::warnings;
+use crate::database::conversions::Destination;
+use crate::database::precision::{Precision, is_canonical_uuid, is_decorated, rounded, time_unit};
+
+/// The types of PostgreSQL, other than intervals, arrays and ranges, that read one value from several strings, and for
+/// which only the server knows the notation that it returns.
+const NORMALIZING: [&str; 8] = ["numeric", "money", "inet", "cidr", "macaddr", "macaddr8", "jsonb", "bytea"];
+/// PostgreSQL replaces these strings with the current time.
+const RELATIVE_TIMES: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
 
 /// The types whose columns can change a value without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -27,6 +30,13 @@ enum Kind {
     Char,
     Varchar,
     Bit,
+    /// PostgreSQL's `numeric` without a scale.
+    Numeric,
+    /// MySQL's `BINARY(n)`.
+    Binary,
+    /// MySQL's `ENUM` and `SET`.
+    Members,
+    Year,
     /// INTEGER or NUMERIC affinity: a number is stored as a 64-bit integer if possible, and otherwise as a double.
     SqliteNumeric,
     SqliteReal,
@@ -39,16 +49,19 @@ enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct ColumnType {
     /// As the catalog prints it, such as `numeric(9,2)`.
-    declared: String,
+    pub(super) declared: String,
     kind: Kind,
     /// The first number in parentheses.
     length: Option<u32>,
     is_mysql: bool,
+    /// Whether the server stores the current time instead of null, as MySQL can in a `TIMESTAMP NOT NULL`.
+    pub(super) replaces_null: bool,
 }
 
 impl ColumnType {
     pub(super) fn parse(dialect: Dialect, declared: &str) -> Self {
-        let declared = declared.to_ascii_lowercase();
+        // The names of members and of user-defined types are case-sensitive.
+        let declared = if dialect == Dialect::Sqlite { declared.to_ascii_lowercase() } else { declared.to_owned() };
         let mut arguments = declared.split(['(', ')']).nth(1).unwrap_or_default().split(',');
         let length: Option<u32> = arguments.next().and_then(|number| number.parse().ok());
         let scale: Option<i32> = arguments.next().and_then(|number| number.parse().ok());
@@ -65,6 +78,10 @@ impl ColumnType {
             (_, "float", Some(scale)) => Kind::ScaledFloat(Precision::Float32, scale),
             (_, "double", Some(scale)) => Kind::ScaledFloat(Precision::Float64, scale),
             (_, "numeric" | "decimal", Some(scale)) => Kind::Number(Precision::Scale(scale)),
+            (_, "numeric", None) => Kind::Numeric,
+            (Dialect::Mysql, "binary", _) => Kind::Binary,
+            (Dialect::Mysql, "enum" | "set", _) => Kind::Members,
+            (Dialect::Mysql, "year", _) => Kind::Year,
             (_, "bit", _) => Kind::Bit,
             (_, "money", _) => Kind::Number(Precision::Scale(2)),
             (_, "real" | "float", _) => Kind::Number(Precision::Float32),
@@ -74,15 +91,29 @@ impl ColumnType {
             (_, "time", _) => Kind::Time(seconds),
             (_, "interval", _) => Kind::Interval(seconds),
             (_, "varchar" | "character", _) if has(&["var"]) => Kind::Varchar,
-            (_, "char" | "character", _) => Kind::Char,
+            (_, "char" | "character" | "bpchar", _) => Kind::Char,
             _ => Kind::Other,
         };
-        Self { declared, kind, length, is_mysql: dialect == Dialect::Mysql }
+        Self { declared, kind, length, is_mysql: dialect == Dialect::Mysql, replaces_null: false }
     }
 
     /// Whether trailing spaces are padding rather than part of the value.
     pub(super) fn is_padded(&self) -> bool {
         self.kind == Kind::Char
+    }
+
+    /// Whether the column converts the integers of a time from the unit of their schema.
+    pub(super) fn is_temporal(&self) -> bool {
+        matches!(self.kind, Kind::Timestamp(_) | Kind::Time(_) | Kind::Interval(_))
+    }
+
+    /// PostgreSQL only: whether a string key must be compared with the text that the column returns for it.
+    pub(super) fn normalizes(&self) -> bool {
+        let declared = self.declared.as_str();
+        NORMALIZING.contains(&declared)
+            || matches!(self.kind, Kind::Interval(_))
+            || declared.ends_with("[]")
+            || declared.ends_with("range")
     }
 
     /// Checks that the column stores a value unchanged, and gives the value the form that the column parses.
@@ -95,7 +126,10 @@ impl ColumnType {
     ) -> Result<(), DataError> {
         let declared = &self.declared;
         match (self.kind, &mut *cell) {
-            (Kind::Other, _) => return self.check_zone(cell, clock, to),
+            (_, Cell::Null) if self.replaces_null => {
+                return to.lose("the column stores the current time instead of null: allow null with ALTER TABLE");
+            }
+            (Kind::Other, _) if !to.is_key => return Ok(()),
             (_, Cell::Array(elements)) => {
                 let schema = if let Type::Array(element) = &schema.kind { element } else { schema };
                 return elements.iter_mut().try_for_each(|cell| self.convert(cell, schema, &Clock::default(), to));
@@ -105,23 +139,35 @@ impl ColumnType {
         if let Some(decoded) = self.decode(cell, schema, to)? {
             *cell = decoded;
         }
-        self.check_zone(cell, clock, to)?;
-        self.check_basic_time(cell, clock, to)?;
-        let is_exact = self.keeps(cell, clock);
-        if !is_exact && self.nearly_keeps(cell) {
-            to.adjust(warnings::DIGITS_DROPPED, Loss::KeyRounding)?;
-        } else if !(is_exact || (self.only_rounds(cell) && to.accepts_rounding())) {
+        let zoned = self.apply_zone(cell, schema, clock, to)?;
+        // The string can have more digits than its instant, which can have another time of day than the string.
+        let is_exact = match &zoned {
+            Some(zoned) if self.kind == Kind::Timestamp(Precision::Day) => {
+                self.keeps(zoned, clock) && Precision::Second(6).keeps_text(&cell.text())
+            }
+            Some(Cell::Time(_)) if matches!(self.kind, Kind::Timestamp(_)) => false,
+            _ => self.keeps(cell, clock),
+        };
+        if !is_exact {
             let remedy = match self.kind {
                 Kind::SqliteNumeric | Kind::SqliteReal => "declare the column as TEXT",
                 _ => "change the column's type with ALTER TABLE",
             };
             to.lose(format_args!("a column of type {declared} cannot store the value exactly: {remedy}"))?;
         }
+        if let Some(zoned) = zoned {
+            *cell = zoned;
+        }
+        if to.is_key {
+            self.check_key(cell, clock, to)?;
+        }
         let converted = match (self.kind, &*cell) {
             // PostgreSQL does not parse 100.00 or 1e+15 as an integer.
             (Kind::Integer, Cell::Single(_) | Cell::Double(_) | Cell::Decimal(_)) => {
                 Decimal::parse(&cell.text()).and_then(|number| integer(&number)).map(Cell::Whole)
             }
+            // MySQL can compare an integer with a string as doubles.
+            (Kind::Integer, Cell::Text(text)) if to.is_key => text.parse().ok().map(Cell::Whole),
             // SQLite parses a number with a decimal point as a double, even if the fraction is zero.
             (Kind::SqliteNumeric, Cell::Decimal(number)) if !Precision::Scale(0).keeps_decimal(number) => None,
             (Kind::SqliteNumeric, Cell::Decimal(number)) => integer(number).map(Cell::Whole),
@@ -138,97 +184,92 @@ impl ColumnType {
         Ok(())
     }
 
-    /// Checks a timestamp without separators. Any loss counts as rounding, because earlier releases accept it.
-    fn check_basic_time(&self, cell: &Cell, clock: &Clock, to: Destination<'_>) -> Result<(), DataError> {
-        let (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(text)) = (self.kind, cell) else { return Ok(()) };
-        match notations::extended_time(text).map(Cell::Text).filter(|time| !self.keeps(time, clock)) {
-            Some(time) if to.is_key || self.nearly_keeps(&time) => {
-                to.adjust(warnings::DIGITS_DROPPED, Loss::KeyRounding)
-            }
-            Some(_) if !to.accepts_rounding() => {
-                to.lose("the column cannot store the value exactly: change its type with ALTER TABLE")
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The declared type and the value that it reads from a string, if other strings can have the same value.
-    pub(super) fn normalize(&self, cell: &Cell) -> Option<(&str, String)> {
-        let Cell::Text(text) = cell else { return None };
-        let value = match (self.kind, self.declared.as_str()) {
-            (Kind::Integer, _) if !self.is_mysql => text.trim().parse::<i64>().ok()?.to_string(),
-            (Kind::Integer | Kind::Number(_) | Kind::ScaledFloat(..) | Kind::SqliteNumeric | Kind::SqliteReal, _)
-            | (_, "numeric") => notations::number(text)?,
-            (Kind::Char, _) | (Kind::Other, "bpchar") => text.trim_end_matches(' ').to_owned(),
-            (Kind::Timestamp(Precision::Day), _) => notations::extended_time(text)?.split_once('T')?.0.to_owned(),
-            _ => return None,
+    /// Checks that no other key that the column keeps selects the same row.
+    fn check_key(&self, cell: &Cell, clock: &Clock, to: Destination<'_>) -> Result<(), DataError> {
+        let precision = match self.kind {
+            Kind::Integer | Kind::Year => Some(Precision::Scale(0)),
+            Kind::Number(precision) => Some(precision),
+            Kind::ScaledFloat(_, scale) => Some(Precision::Scale(scale)),
+            Kind::SqliteNumeric | Kind::SqliteReal => Some(Precision::Float64),
+            _ => None,
         };
-        Some((&self.declared, value))
+        let is_unique = match (self.kind, cell, precision) {
+            // The source connector reads a repeated local time as the later instant, so only the earlier one is lost.
+            (_, Cell::Timestamp(us), _) if clock.repeats(*us) && self.lacks_zone() => {
+                return to.lose(
+                    "this local time occurs twice in db.timezone: use a type with time zone, or db.timezone=UTC",
+                );
+            }
+            (_, Cell::Text(_), _) if !self.is_mysql && self.declared == "money" => true,
+            (Kind::SqliteNumeric, Cell::Text(text), _) if text.parse::<i64>().is_ok() => {
+                Precision::Scale(0).is_key_text(text)
+            }
+            (Kind::SqliteNumeric, Cell::Whole(_), _) => true,
+            (Kind::SqliteNumeric, Cell::Decimal(number), _) if Precision::Scale(0).keeps_decimal(number) => true,
+            // SQLite stores other strings unchanged.
+            (Kind::SqliteNumeric | Kind::SqliteReal, Cell::Text(text), _) if Decimal::parse(text.trim()).is_none() => {
+                true
+            }
+            // MySQL compares NaN and Infinity as zero.
+            (_, Cell::Text(text), Some(_)) if self.is_mysql && text.ends_with(char::is_alphabetic) => false,
+            (_, Cell::Text(text), Some(precision)) => precision.is_key_text(text),
+            (_, Cell::Whole(number), Some(precision)) => precision.is_key_integer(*number),
+            (_, Cell::Decimal(number), Some(precision)) => precision.is_key_decimal(number),
+            (_, Cell::Single(number), Some(precision)) => precision.is_key_double((*number).into()),
+            (_, Cell::Double(number), Some(precision)) => precision.is_key_double(*number),
+            // PostgreSQL returns the padding, and MySQL removes it.
+            (Kind::Char, Cell::Text(text), _) => match self.length {
+                Some(length) if !self.is_mysql => text.chars().count() == length as usize,
+                _ => !text.ends_with(' '),
+            },
+            (_, Cell::Text(text), _) if self.declared == "uuid" => is_canonical_uuid(text),
+            (_, Cell::Text(text), _) if self.declared == "boolean" => ["true", "false"].contains(&text.as_str()),
+            _ => true,
+        };
+        if is_unique {
+            return Ok(());
+        }
+        to.lose(format_args!(
+            "a column of type {} returns the key in another notation, so different keys could share a row: \
+             use a variable-length text type",
+            self.declared
+        ))
     }
 
-    /// Whether the column drops the UTC offset of a string. In a `DATETIME`, MySQL applies it and MariaDB rejects it.
-    fn ignores_zone(&self) -> bool {
+    /// Whether the column stores a local time. In MySQL, every column does, because the sink sends no offset.
+    fn lacks_zone(&self) -> bool {
         match self.kind {
+            _ if self.is_mysql => true,
             Kind::Timestamp(Precision::Day) => true,
             Kind::Timestamp(_) | Kind::Time(_) => self.declared.contains("without time zone"),
             _ => false,
         }
     }
 
-    /// Checks that the local time in the column identifies the record's instant.
-    fn check_zone(&self, cell: &Cell, clock: &Clock, to: Destination<'_>) -> Result<(), DataError> {
-        // The later of two instants is never rejected, because the source connector reads the local time as that one.
-        // As a key, it can still select the row of the earlier one, unless that is rejected.
-        let reports_both = to.is_key && !to.rejects_key(Loss::KeyDetail);
-        let is_repeated = |us: i64| if reports_both { clock.is_ambiguous(us) } else { clock.repeats(us) };
-        match cell {
-            Cell::Timestamp(us) if is_repeated(*us) && (self.is_mysql || self.ignores_zone()) => {
-                to.adjust(warnings::REPEATED_TIME, Loss::KeyDetail)
-            }
-            Cell::Text(text) if self.ignores_zone() => match ZonedText::parse(text) {
-                // Debezium appends Z to times that have no zone.
-                time if time.is_utc() && (!to.is_key || clock.is_utc()) || time.is_in(clock) => Ok(()),
-                _ => to.adjust(warnings::OFFSET_DROPPED, Loss::KeyDetail),
-            },
-            _ => Ok(()),
+    /// The instant of a string whose UTC offset the column would drop. It is written in `db.timezone`.
+    fn apply_zone(
+        &self,
+        cell: &Cell,
+        schema: &Schema,
+        clock: &Clock,
+        to: Destination<'_>,
+    ) -> Result<Option<Cell>, DataError> {
+        let (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(text), true) = (self.kind, cell, self.lacks_zone()) else {
+            return Ok(None);
+        };
+        let time = ZonedText::parse(text);
+        if !time.has_zone() || time.is_utc() && clock.is_utc() && !self.is_mysql || is_local(schema) {
+            return Ok(None);
         }
-    }
-
-    /// Whether the column can store a different value of the same type as it stores this one.
-    pub(super) fn can_merge(&self, cell: &Cell, schema: &Schema, clock: &Clock) -> bool {
-        match (self.kind, cell) {
-            (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(_) | Cell::Array(_))
-            | (Kind::Number(Precision::Scale(_)), Cell::Double(_) | Cell::Array(_)) => true,
-            (Kind::Timestamp(_) | Kind::Time(_) | Kind::Interval(_), Cell::Whole(_)) => time_unit(schema) == Some(1),
-            (_, Cell::Timestamp(_)) => !clock.is_utc() && (self.is_mysql || self.ignores_zone()),
-            _ => false,
+        let instant = time.instant();
+        if instant.is_none() {
+            to.lose(format_args!(
+                "a column of type {} would drop the time zone of the value: use a type with time zone, or ISO 8601 \
+                 with a numeric offset",
+                self.declared
+            ))?;
         }
-    }
-
-    /// Adds a value to a key. `cell` is the result of [`Self::convert`] for `original`.
-    pub(super) fn push_key(&self, key: &mut StoredKey, original: &Cell, cell: &Cell, clock: &Clock) {
-        // What an earlier type dropped does not apply after ALTER TABLE.
-        key.push(&self.declared, ());
-        match (self.kind, original, cell) {
-            (_, Cell::Array(originals), Cell::Array(cells)) => {
-                key.push(cells.len(), ());
-                for (original, cell) in originals.iter().zip(cells) {
-                    self.push_key(key, original, cell, &Clock::default());
-                }
-            }
-            (_, Cell::Whole(number), Cell::Text(text)) => key.push(text, number),
-            (Kind::Timestamp(_) | Kind::Time(_), _, Cell::Text(text)) => {
-                ZonedText::parse(text).push_to(key, self.ignores_zone());
-            }
-            (_, _, Cell::Timestamp(us)) => {
-                let digits = if let Cell::Text(text) = original { truncate(text, 6).1 } else { "" };
-                key.push(clock.shown(*us), (clock.repeats(*us), digits));
-            }
-            (Kind::Number(Precision::Scale(scale)), _, Cell::Double(number)) => {
-                key.push(format!("{number:.*}", usize::try_from(scale).unwrap_or_default()), number.to_bits());
-            }
-            _ => key.push(cell.text(), ()),
-        }
+        Ok(instant)
     }
 
     /// Converts Debezium's encodings of times and bit strings, which the server would misread.
@@ -250,16 +291,14 @@ impl ColumnType {
                 };
                 let nanos = i128::from(*number) * unit;
                 if nanos % 1_000 != 0 {
-                    to.adjust(warnings::DIGITS_DROPPED, Loss::KeyRounding)?;
+                    to.lose("the column cannot store nanoseconds: use an integer column")?;
                 }
                 Some(self.decode_time(name, *number, nanos).ok_or_else(error)?)
             }
             // MySQL does not parse the suffix Z.
-            (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(text)) if self.is_mysql => match name {
-                "time.ZonedTimestamp" => parse_timestamp(text).map(Cell::Timestamp),
-                _ if name.starts_with("time.") => text.strip_suffix('Z').map(|text| Cell::Text(text.to_owned())),
-                _ => None,
-            },
+            (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(text)) if self.is_mysql && is_local(schema) => {
+                text.strip_suffix('Z').map(|text| Cell::Text(text.to_owned()))
+            }
             (Kind::Bit, Cell::Boolean(bit)) => Some(Cell::Whole((*bit).into())),
             // The bytes are little-endian.
             (Kind::Bit | Kind::Integer, Cell::Bytes(bytes)) if name == "data.Bits" => {
@@ -294,34 +333,38 @@ impl ColumnType {
         })
     }
 
-    /// Whether a value that is not kept loses only fractional seconds or digits of a floating-point number.
-    fn only_rounds(&self, cell: &Cell) -> bool {
-        match (self.kind, cell) {
-            (Kind::Integer | Kind::Number(_) | Kind::ScaledFloat(..), Cell::Single(_) | Cell::Double(_))
-            | (Kind::Timestamp(Precision::Second(_)), Cell::Timestamp(_) | Cell::Text(_))
-            | (Kind::Time(_) | Kind::Interval(_), Cell::Time(_)) => true,
-            (Kind::Time(_) | Kind::Interval(_), Cell::Text(text)) => !has_date(text),
-            _ => false,
-        }
-    }
-
-    fn nearly_keeps(&self, cell: &Cell) -> bool {
-        match (self.kind, cell) {
-            (Kind::Number(precision), Cell::Double(number)) => precision.nearly_keeps_double(*number),
-            // No type has more than microseconds.
-            (Kind::Timestamp(Precision::Second(6)), Cell::Text(_)) => true,
-            (Kind::Time(Precision::Second(6)), Cell::Text(text)) => !has_date(text),
-            _ => false,
-        }
-    }
-
     fn keeps(&self, cell: &Cell, clock: &Clock) -> bool {
         let precision = match (self.kind, cell) {
             // Servers cut excess spaces silently, and reject other excess characters.
             (Kind::Varchar, Cell::Text(text)) => {
                 return !self.is_too_long(text) || self.is_too_long(text.trim_end_matches(' '));
             }
-            (Kind::Bit | Kind::Char | Kind::Varchar | Kind::SqliteText | Kind::Other, _) => return true,
+            // Padding to the full length is no part of the value, but the number of any other spaces is lost.
+            (Kind::Char, Cell::Text(text)) if text.ends_with(' ') => {
+                return self.length.is_none_or(|length| text.chars().count() == length as usize)
+                    || self.is_too_long(text.trim_end_matches(' '));
+            }
+            // MySQL rounds a floating-point number to the length of the column.
+            (Kind::Char | Kind::Varchar, Cell::Single(_) | Cell::Double(_)) => return !self.is_too_long(&cell.text()),
+            (Kind::Binary, Cell::Bytes(_) | Cell::Text(_)) => return cell.size() >= self.length.unwrap_or(1) as usize,
+            (Kind::Members, Cell::Text(text)) => return self.has_members(text),
+            // MySQL reads a number as the position of a member, and a short one as a year of this century or the last.
+            (Kind::Members, _) => return *cell == Cell::Null,
+            (Kind::Year, Cell::Whole(year)) => return !(1..100).contains(year),
+            (Kind::Year, Cell::Text(text)) => return text.len() == 4,
+            (Kind::Numeric, Cell::Text(text)) => return !is_decorated(text),
+            (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(text)) if is_adjusted(text) => return false,
+            (
+                Kind::Numeric
+                | Kind::Binary
+                | Kind::Year
+                | Kind::Bit
+                | Kind::Char
+                | Kind::Varchar
+                | Kind::SqliteText
+                | Kind::Other,
+                _,
+            ) => return true,
             (Kind::Time(_), Cell::Timestamp(us)) if !(0..DAY_US).contains(&clock.shown(*us)) => return false,
             (Kind::Time(_), Cell::Text(text)) if has_date(text) => return false,
             (Kind::ScaledFloat(_, scale), _) if !Precision::Scale(scale).keeps_text(&cell.text()) => return false,
@@ -356,6 +399,24 @@ impl ColumnType {
         }
     }
 
+    /// Whether an `ENUM` or `SET` returns a string unchanged. MySQL ignores the case and the order of members.
+    fn has_members(&self, text: &str) -> bool {
+        let position = |member: &str| {
+            let quoted = format!("'{}'", member.replace('\'', "''"));
+            let mut found = self.declared.match_indices(&quoted).map(|(index, _)| index);
+            found.find(|index| self.declared.get(..*index).is_some_and(|before| before.ends_with(['(', ','])))
+        };
+        // The catalog escapes some characters, and replaces those that it cannot store.
+        if self.declared.contains(['\\', '?']) {
+            return true;
+        }
+        if self.declared.starts_with("enum") {
+            return position(text).is_some();
+        }
+        text.is_empty()
+            || text.split(',').try_fold(0, |last, member| position(member).filter(|index| *index > last)).is_some()
+    }
+
     fn is_too_long(&self, text: &str) -> bool {
         self.length.is_some_and(|length| text.len() > length as usize && text.chars().count() > length as usize)
     }
@@ -372,6 +433,16 @@ impl ColumnType {
             _ => false,
         }
     }
+}
+
+/// Whether strings of this schema end with Z although they have no time zone, as Debezium's `IsoTimestamp` does.
+fn is_local(schema: &Schema) -> bool {
+    schema.name.as_deref().is_some_and(|name| name.starts_with("io.debezium.time.Iso"))
+}
+
+/// Whether the server stores another time for a string: the current one, or the second after a leap second.
+fn is_adjusted(text: &str) -> bool {
+    text.contains(":59:60") || RELATIVE_TIMES.iter().any(|name| name.eq_ignore_ascii_case(text.trim()))
 }
 
 /// The nearest 64-bit integer.

@@ -1,15 +1,34 @@
-//! [`KeyCheck`]: prevents a MySQL statement from changing a row whose key differs from the record's.
+//! [`KeyCheck`]: the SQL that prevents a statement from changing a row whose key differs from the record's.
 //!
-//! `ON DUPLICATE KEY UPDATE` changes the row that conflicts in any unique index, and the default collations ignore
-//! case. Where the table makes this possible, the statement compares the keys and fails if they differ.
+//! A table can treat different strings as equal, by its collation or its type. In MySQL, `ON DUPLICATE KEY UPDATE` also
+//! changes the row that conflicts in any unique index. The database compares the keys, so the result does not depend on
+//! the worker's memory.
 
 use ottla_connect_api::DataError;
+use ottla_connect_api::data::Type;
 
-use super::super::dialect::{Dialect, MYSQL_FAIL, MYSQL_OVERWRITES, Sql};
+use super::super::dialect::{Dialect, MYSQL_FAIL, Sql};
 use super::catalog::{Column, Definition};
+use super::layout::Target;
 use super::settings::Settings;
 use crate::database::conversions::Loss;
-use crate::warnings;
+
+/// The conditions that a key selects a row, and that the row's own key differs, if a row can meet both.
+#[derive(Debug)]
+pub(super) struct Selection {
+    pub(super) equal: String,
+    pub(super) different: Option<String>,
+}
+
+impl Selection {
+    /// The condition for the row with exactly this key.
+    pub(super) fn exact(&self) -> String {
+        match &self.different {
+            Some(different) => format!("{} AND NOT ({different})", self.equal),
+            None => self.equal.clone(),
+        }
+    }
+}
 
 /// The key columns of a statement, and their table.
 #[derive(Debug)]
@@ -18,102 +37,117 @@ pub(super) struct KeyCheck<'k> {
     pub(super) sql: Sql,
     pub(super) table: &'k str,
     pub(super) definition: &'k Definition,
-    pub(super) keys: &'k [&'k str],
+    pub(super) keys: &'k [Target],
 }
 
 impl KeyCheck<'_> {
-    fn compares_bytes(&self, column: &Column) -> bool {
-        let conversions = &self.settings.conversions;
-        if column.merges_strings && conversions.allows(Loss::Key) {
-            conversions.column(self.table, &column.name).warn(warnings::KEY_COLLATION);
-        }
-        column.merges_strings && !conversions.allows(Loss::Key)
+    fn allows_loss(&self) -> bool {
+        self.settings.conversions.allows(Loss::Key)
     }
 
-    /// The condition that the conflicting row of an upsert must meet, unless the table's indexes guarantee it.
+    fn columns(&self) -> impl Iterator<Item = (&Target, &Column)> {
+        self.keys.iter().filter_map(|key| Some((key, self.definition.column(self.sql, &key.name)?)))
+    }
+
+    pub(super) fn names(&self) -> String {
+        self.keys.iter().map(|key| key.name.as_str()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The error if the user lacks a privilege for the comparison.
+    pub(super) fn unreadable(&self, grant: &str) -> DataError {
+        DataError::needs_operator(format!(
+            "table {}: cannot verify that the key columns ({}) select only the record's row: grant {grant}, or set \
+             allow.lossy.keys=true",
+            self.table,
+            self.names()
+        ))
+    }
+
+    /// How the table compares a key with its rows. An upsert compares it as its index does.
+    pub(super) fn selection(&self, upserts: bool) -> Result<Selection, DataError> {
+        let (sql, is_checked) = (Sql { quotes: true, ..self.sql }, !self.allows_loss());
+        let is_string = |key: &Target| key.schema.kind == Type::String;
+        if is_checked && self.definition.collations.are_unknown && self.keys.iter().any(is_string) {
+            return Err(self.unreadable("SELECT on pg_proc, pg_index and pg_collation"));
+        }
+        let (mut keys, mut different) = (Vec::new(), Vec::new());
+        for ((key, column), number) in self.columns().zip(1..) {
+            let (name, mut value) = (sql.name(&column.name), sql.place(number));
+            if is_checked && sql.dialect == Dialect::Postgres && is_string(key) && column.kind.normalizes() {
+                different.push(format!("concat({name}) COLLATE \"C\"<>{value}::text"));
+                value = format!("CAST({value}::text AS {})", column.kind.declared);
+            } else if is_checked && column.merges_strings {
+                let value = if column.kind.is_padded() { format!("RTRIM({value})") } else { value.clone() };
+                different.push(format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)<>CAST({value} AS BINARY)"));
+            }
+            keys.push((column.name.as_str(), value));
+        }
+        let collated = self.definition.collations.conditions(sql, &keys, upserts).filter(|_| is_checked);
+        let (equal, by_collation) = collated.unwrap_or_else(|| {
+            (keys.iter().map(|(name, value)| format!("{}={value}", sql.name(name))).collect(), Vec::new())
+        });
+        different.extend(by_collation);
+        Ok(Selection { equal: equal.join(" AND "), different: (!different.is_empty()).then(|| different.join(" OR ")) })
+    }
+
+    /// MySQL only: the condition that the conflicting row of an upsert must meet, unless the indexes guarantee it.
     pub(super) fn of_upsert(&self) -> Result<Option<String>, DataError> {
-        if self.sql.dialect != Dialect::Mysql {
+        if self.sql.dialect != Dialect::Mysql || self.allows_loss() {
             return Ok(None);
         }
-        self.require_unique_key()?;
-        let indexes = &self.definition.unique_keys;
-        let is_key = |(name, is_prefix): &(String, bool)| {
-            !*is_prefix && self.keys.iter().any(|key| key.eq_ignore_ascii_case(name))
-        };
-        let is_exact = |index: &[(String, bool)]| index.len() == self.keys.len() && index.iter().all(is_key);
-        let allows_loss = self.settings.conversions.allows(Loss::Key);
-        let allows_secondary = allows_loss && indexes.len() > 1 && indexes.iter().any(|index| is_exact(index));
-        for index in indexes.iter().filter(|index| allows_secondary && !is_exact(index)) {
-            let columns: Vec<&str> = index.iter().map(|(name, _)| name.as_str()).collect();
-            self.settings.conversions.column(self.table, &columns.join(", ")).warn(warnings::SECONDARY_INDEX);
-        }
-        let mut same_key = Vec::new();
-        for key in self.keys {
-            let Some(column) = self.definition.column(self.sql, key) else { continue };
-            let (name, whole) = (self.sql.name(key), (column.name.clone(), false));
-            // A view has no indexes in the catalog.
-            let is_in_every_index = !indexes.is_empty() && indexes.iter().all(|index| index.contains(&whole));
-            if self.compares_bytes(column) || !(is_in_every_index || allows_secondary) {
-                if allows_loss {
-                    self.settings.conversions.column(self.table, key).warn(warnings::KEY_UNCHECKED);
-                } else if !column.is_readable {
-                    self.settings.conversions.column(self.table, key).warn(warnings::KEY_UNREADABLE);
-                }
-            }
-            if column.is_readable && column.merges_strings {
+        let (indexes, mut same_key) = (&self.definition.unique_keys, Vec::new());
+        for (key, column) in self.columns() {
+            let (name, whole) = (self.sql.name(&key.name), (column.name.clone(), false));
+            if column.merges_strings {
                 same_key.push(format!("CAST({name} AS BINARY)<=>CAST(VALUES({name}) AS BINARY)"));
-            } else if column.is_readable && !is_in_every_index {
+            } else if indexes.is_empty() || !indexes.iter().all(|index| index.contains(&whole)) {
                 same_key.push(format!("{name}<=>VALUES({name})"));
+            } else {
+                continue;
+            }
+            if !column.is_readable {
+                return Err(self.unreadable(&format!("SELECT on column {}", column.name)));
             }
         }
-        let same_key = (!same_key.is_empty()).then(|| same_key.join(" AND "));
-        Ok(same_key.map(|same_key| match allows_loss {
-            // This term is always true, and counts the overwritten rows.
-            true => format!("IF({same_key},1,{MYSQL_OVERWRITES}:={MYSQL_OVERWRITES}+1)"),
-            false => format!("({same_key})"),
-        }))
+        Ok((!same_key.is_empty()).then(|| format!("({})", same_key.join(" AND "))))
     }
 
-    /// Without a unique index on the key, an upsert can add a second row for it.
-    fn require_unique_key(&self) -> Result<(), DataError> {
-        let is_key = |(name, _): &(String, bool)| self.keys.iter().any(|key| key.eq_ignore_ascii_case(name));
-        let indexes = &self.definition.unique_keys;
-        if indexes.iter().any(|index| index.iter().all(is_key)) {
-            return Ok(());
+    /// MySQL only: a suffix for the WHERE clause of an UPDATE, which fails if the row's key differs.
+    pub(super) fn of_update(&self) -> Result<String, DataError> {
+        Ok(match self.selection(false)? {
+            // The comparison is repeated, because the server can evaluate the terms of a WHERE clause in any order.
+            Selection { equal, different: Some(different) } if self.sql.dialect == Dialect::Mysql => {
+                format!(" AND IF({equal} AND ({different}),{MYSQL_FAIL},1)")
+            }
+            _ => String::new(),
+        })
+    }
+
+    /// MySQL only: the error for an upsert that adds a second row for its key, if no unique index prevents that.
+    ///
+    /// # Errors
+    /// When such a row is to be expected, or could not be rolled back.
+    pub(super) fn duplication(&self) -> Result<Option<DataError>, DataError> {
+        let is_key = |(name, _): &(String, bool)| self.keys.iter().any(|key| key.name.eq_ignore_ascii_case(name));
+        let (definition, indexes) = (self.definition, &self.definition.unique_keys);
+        if self.sql.dialect != Dialect::Mysql
+            || self.allows_loss()
+            || indexes.iter().any(|index| index.iter().all(is_key))
+        {
+            return Ok(None);
         }
-        let (table, keys) = (self.table, self.keys.join(", "));
+        let error = DataError::needs_operator(format!(
+            "table {} has no unique index on the key columns ({}), so an upsert would duplicate a row: add one with \
+             ALTER TABLE, or change pk.fields",
+            self.table,
+            self.names()
+        ));
         // A table that the sink created had the records' key. Others may have a longer key on purpose: that of a
         // partitioned table must include the partitioning columns.
-        let may_be_own = self.settings.creates && !self.definition.is_partitioned;
-        if may_be_own && !self.settings.conversions.allows(Loss::Key) && !indexes.is_empty() {
-            return Err(DataError::needs_operator(format!(
-                "table {table} has no unique index on the key columns ({keys}), so an upsert can duplicate a row: \
-                 change its primary key with ALTER TABLE, or set auto.create=false if the key differs on purpose"
-            )));
+        let may_be_own = self.settings.creates && !definition.is_partitioned;
+        match definition.is_table && (indexes.is_empty() || may_be_own || definition.lacks_rollback) {
+            true => Err(error),
+            false => Ok(Some(error)),
         }
-        let columns = self.settings.conversions.column(table, &keys);
-        columns.warn(warnings::KEY_NOT_UNIQUE);
-        Ok(())
-    }
-
-    /// A suffix for the WHERE clause of an UPDATE or DELETE.
-    pub(super) fn of_where(&self, deletes: bool) -> String {
-        let differs = |(key, number): (&&str, usize)| {
-            let column = self.definition.column(self.sql, key).filter(|column| self.compares_bytes(column))?;
-            let (name, value) = (self.sql.name(key), self.sql.place(number));
-            let value = if column.kind.is_padded() { format!("RTRIM({value})") } else { value };
-            Some(format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)<>CAST({value} AS BINARY)"))
-        };
-        let differences: Vec<String> = self.keys.iter().zip(1..).filter_map(differs).collect();
-        if differences.is_empty() {
-            return String::new();
-        }
-        // After a key changes from bob to Bob, the delete for bob can arrive last, or be read again.
-        if deletes {
-            self.settings.conversions.column(self.table, &self.keys.join(", ")).warn(warnings::EXACT_DELETES);
-            return format!(" AND NOT ({})", differences.join(" OR "));
-        }
-        // The key comparison is repeated, because the server can evaluate the terms of a WHERE clause in any order.
-        format!(" AND IF({} AND ({}),{MYSQL_FAIL},1)", self.sql.pairs(self.keys, 1, " AND "), differences.join(" OR "))
     }
 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
-use ottla_connect_api::data::{Data, Field, Schema, Type, Value};
+use ottla_connect_api::data::{Data, Decimal, Field, Schema, Type, Value};
 
 use super::super::value::Cell;
 use super::settings::{KeyMode, Settings};
 use crate::database::conversions::Destination;
+use crate::unavailable::is_placeholder;
 
 /// Where the value of a column comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,22 +46,51 @@ impl Target {
         &self.name
     }
 
-    pub(super) fn cell<'r>(&self, record: &'r SinkRecord, to: Destination<'_>) -> Result<Cell, DataError> {
+    /// `None` for the record's coordinates, and for a field that it lacks.
+    fn value<'r>(&self, record: &'r SinkRecord) -> Option<&'r Value> {
         let field = |data: &'r Data, place: usize| match &data.value {
             Value::Struct(fields) => fields.get(place),
             _ => None,
         };
-        let value = match self.place {
-            Place::Topic => return Ok(Cell::Text(record.record.topic.clone())),
-            Place::Partition => return Ok(Cell::Whole(record.partition.into())),
-            Place::Offset => return Ok(Cell::Whole(record.offset)),
+        match self.place {
+            Place::Topic | Place::Partition | Place::Offset => None,
             Place::Key => Some(&record.record.key.value),
             Place::KeyField(place) => field(&record.record.key, place),
             Place::Value => Some(&record.record.value.value),
             Place::ValueField(place) => field(&record.record.value, place),
             Place::Header => header(record, &self.name).map(|data| &data.value),
+        }
+    }
+
+    /// Whether the record has the placeholder for a value that its source could not read.
+    pub(super) fn is_unavailable(&self, record: &SinkRecord) -> bool {
+        self.value(record).is_some_and(is_placeholder)
+    }
+
+    /// Whether a field of the value adds nothing to the key column with its name.
+    pub(super) fn repeats(&self, key: &Self, record: &SinkRecord, to: Destination<'_>) -> bool {
+        match (key.value(record), self.value(record)) {
+            (_, None | Some(Value::Null)) => true,
+            (Some(key), Some(value)) if key == value || is_placeholder(value) => true,
+            (Some(Value::String(key)), Some(Value::Int32(value))) => key.parse() == Ok(*value),
+            (Some(Value::String(key)), Some(Value::Int64(value))) => key.parse() == Ok(*value),
+            (Some(Value::Int32(short)), Some(Value::Int64(long)))
+            | (Some(Value::Int64(long)), Some(Value::Int32(short))) => i64::from(*short) == *long,
+            _ => key.cell(record, to).ok().zip(self.cell(record, to).ok()).is_some_and(|(key, value)| {
+                let (key, value) = (key.text(), value.text());
+                let numbers = Decimal::parse(&key).zip(Decimal::parse(&value));
+                key == value || numbers.is_some_and(|(key, value)| key.with_scale(value.scale()) == Some(value))
+            }),
+        }
+    }
+
+    pub(super) fn cell(&self, record: &SinkRecord, to: Destination<'_>) -> Result<Cell, DataError> {
+        let value = match self.place {
+            Place::Topic => return Ok(Cell::Text(record.record.topic.clone())),
+            Place::Partition => return Ok(Cell::Whole(record.partition.into())),
+            Place::Offset => return Ok(Cell::Whole(record.offset)),
+            _ => self.value(record).ok_or_else(|| DataError::new(format!("the record has no field {}", self.name)))?,
         };
-        let value = value.ok_or_else(|| DataError::new(format!("the record has no field {}", self.name)))?;
         Cell::of(&self.schema, to.or_default(Some(&self.schema), value))
     }
 }
@@ -79,6 +109,8 @@ pub(super) struct Layout {
     pub(super) keys: Vec<Target>,
     /// The other columns.
     pub(super) others: Vec<Target>,
+    /// The fields of the value that have the name of a key column, each after that column.
+    pub(super) shadowed: Vec<(Target, Target)>,
 }
 
 impl Layout {
@@ -89,7 +121,7 @@ impl Layout {
     pub(super) fn new(settings: &Settings, record: &SinkRecord) -> Result<Self, DataError> {
         let keys = keys(settings, record)?;
         let value = &record.record.value;
-        let mut others = Vec::new();
+        let (mut others, mut shadowed) = (Vec::new(), Vec::new());
         if value.value != Value::Null {
             let schema = value.schema.as_ref().ok_or_else(|| {
                 DataError::new(
@@ -114,13 +146,16 @@ impl Layout {
             }
             others.retain(|target| {
                 let is_listed = settings.whitelist.is_empty() || settings.whitelist.contains(&target.name);
-                is_listed && keys.iter().all(|key| key.name != target.name)
+                let key = keys.iter().find(|key| key.name == target.name);
+                let other = key.filter(|key| is_listed && key.place != target.place);
+                shadowed.extend(other.map(|key| (key.clone(), target.clone())));
+                is_listed && key.is_none()
             });
         }
         if keys.is_empty() && others.is_empty() {
             return Err(DataError::new("none of its fields maps to a column"));
         }
-        Ok(Self { keys, others })
+        Ok(Self { keys, others, shadowed })
     }
 
     /// The names of the keys and of the other columns.

@@ -11,7 +11,6 @@ mod collations;
 mod column;
 mod keys;
 mod layout;
-mod notations;
 pub(super) mod settings;
 mod statement;
 mod tables;
@@ -29,19 +28,21 @@ use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError,
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time::{self, Instant};
 
-use super::database::{Database, Effect, PAUSE_MS, Violation, Write, WriteError};
+use super::database::{Database, PAUSE_MS, Violation, Write, WriteError};
 use super::dialect::{Dialect, Sql};
-use crate::warnings;
+use crate::database::conversions::Loss;
+use crate::unavailable::{SUPERSEDED_HEADER, is_placeholder};
 use layout::Layout;
 use settings::{InsertMode, KeyMode, Settings};
-use statement::Statement;
+use statement::{Action, Statement};
 use tables::{Table, Tables};
 
-/// The columns and the statement of the last record with a value, or of the last one without, of a topic.
+/// The columns and the statement of a topic's last record with one kind of action.
 #[derive(Debug)]
 struct Known {
     key: Option<Arc<Schema>>,
     value: Option<Arc<Schema>>,
+    action: Action,
     statement: Arc<Statement>,
 }
 
@@ -53,10 +54,28 @@ fn is_same(one: Option<&Arc<Schema>>, other: Option<&Arc<Schema>>) -> bool {
     }
 }
 
+fn action(record: &SinkRecord) -> Action {
+    let fields = match &record.record.value.value {
+        Value::Null => return Action::Delete,
+        Value::Struct(fields) => fields,
+        value => std::slice::from_ref(value),
+    };
+    let unavailable: Vec<usize> =
+        (0..).zip(fields).filter(|(_, value)| is_placeholder(value)).map(|(index, _)| index).collect();
+    if unavailable.is_empty() {
+        return Action::Write;
+    }
+    Action::Patch {
+        unavailable,
+        is_superseded: record.record.headers.iter().any(|(name, _)| name == SUPERSEDED_HEADER),
+    }
+}
+
 impl Known {
-    fn fits(&self, record: &SinkRecord) -> bool {
+    fn fits(&self, record: &SinkRecord, action: &Action) -> bool {
         let (key, value) = (&record.record.key, &record.record.value);
         !self.statement.table.is_outdated()
+            && self.action == *action
             && is_same(self.key.as_ref(), key.schema.as_ref())
             && is_same(self.value.as_ref(), value.schema.as_ref())
     }
@@ -68,8 +87,8 @@ pub(super) struct JdbcSinkTask {
     settings: Settings,
     database: Option<Database>,
     tables: Tables,
-    /// By topic: for records with a value, and for tombstones.
-    known: BTreeMap<String, [Option<Known>; 2]>,
+    /// By topic, for each kind of [`Action`].
+    known: BTreeMap<String, [Option<Known>; 3]>,
     errant: Vec<Errant>,
     /// When the connection was used last, by the monotonic clock.
     used_ms: i64,
@@ -157,8 +176,10 @@ impl JdbcSinkTask {
         if self.database.is_none() {
             self.known.clear();
             let mut database = self.settings.access.connect().await?;
-            if database.dialect() == Dialect::Mysql && self.settings.insert_mode == InsertMode::Upsert {
-                // Otherwise each upsert of the key 0 into an AUTO_INCREMENT column adds a row.
+            let keeps_zero =
+                self.settings.insert_mode == InsertMode::Upsert || !self.settings.conversions.allows(Loss::Value);
+            if database.dialect() == Dialect::Mysql && keeps_zero {
+                // Otherwise an AUTO_INCREMENT column stores its next number instead of 0.
                 database.execute("SET sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_VALUE_ON_ZERO')").await?;
             }
             self.database = Some(database);
@@ -230,14 +251,16 @@ impl JdbcSinkTask {
         let is_valid = used.iter().all(|table| self.tables.is_valid(table));
         match written {
             Ok(effects) => {
-                database.end(is_valid).await?;
-                self.has_inserted |= is_valid && self.settings.insert_mode == InsertMode::Insert;
-                for effect in effects.into_iter().filter(|_| is_valid) {
-                    let (Effect::NoRow(place) | Effect::OtherRows(place, _) | Effect::Conflict(place)) = effect;
-                    if let Some((_, statement)) = places.get(place) {
-                        statement.report(effect);
-                    }
+                let effects = effects.iter().filter(|_| is_valid);
+                let effects = effects.filter_map(|effect| Some((effect, &places.get(effect.place())?.1)));
+                let rejection =
+                    effects.clone().find_map(|(effect, statement)| statement.rejection(&self.settings, effect));
+                database.end(is_valid && rejection.is_none()).await?;
+                if let Some(error) = rejection {
+                    return Err(error);
                 }
+                self.has_inserted |= is_valid && self.settings.insert_mode == InsertMode::Insert;
+                effects.for_each(|(effect, statement)| statement.report(effect));
                 Ok(is_valid)
             }
             Err(error) if is_valid => Err(error),
@@ -249,6 +272,35 @@ impl JdbcSinkTask {
     fn can_roll_back(&self, places: &[(usize, Arc<Statement>)]) -> bool {
         self.database.as_ref().is_some_and(|database| database.dialect() != Dialect::Mysql)
             || !places.iter().any(|(_, statement)| self.tables.lacks_transactions(&statement.table.name))
+    }
+
+    /// Checks that a violation allows the task to reject a record. The inner error may pass; the outer one will not.
+    ///
+    /// `is_next` tells whether all earlier writes are committed.
+    async fn check_evidence(
+        &mut self,
+        statement: &Statement,
+        write: &Write,
+        error: &WriteError,
+        is_next: bool,
+    ) -> Result<Result<(), DataError>, SinkError> {
+        let Some(database) = &mut self.database else { return Ok(Err(DataError::retriable(&error.cause))) };
+        if let Ok(Some(cause)) | Err(cause) = statement.table_fault(database, &self.settings, write, error).await {
+            return Ok(Err(cause));
+        }
+        let conflicts =
+            matches!(error.violation, Some(Violation::Duplicate | Violation::Cardinality | Violation::OtherKey));
+        if !(conflicts && is_next && self.settings.is_tolerant) {
+            return Ok(Ok(()));
+        }
+        match statement.would_stay_stale(database, write).await {
+            Ok(true) => {
+                let cause = statement.explain(write, error.parameter, error.violation, &error.cause);
+                let cause = cause.context("skipping the record would leave an older version of its row");
+                Err(SinkError::Permanent(DataError::needs_operator(cause)))
+            }
+            outcome => Ok(outcome.map(drop)),
+        }
     }
 
     /// If a table was altered, returns the place from which the records must be converted and written again.
@@ -272,11 +324,6 @@ impl JdbcSinkTask {
                 end = count.map_or(end, |count| next + count.max(1));
             }
             let written = self.transact(&writes, &places, next..end).await;
-            let may_be_committed =
-                written.as_ref().map_or_else(|error| error.cause.is_retriable(), |is_valid| *is_valid);
-            for (_, statement) in places.get(next..end).unwrap_or_default() {
-                statement.end_transaction(may_be_committed);
-            }
             if written == Ok(false) {
                 return Ok(Some(places.get(next).map_or(first, |(place, _)| *place)));
             }
@@ -287,9 +334,10 @@ impl JdbcSinkTask {
                 }
                 continue;
             };
-            let failed = error.place.and_then(|place| places.get(place).zip(writes.get(place)));
-            if let Some(cause) =
-                failed.and_then(|((_, statement), write)| statement.auto_increment_error(write, &error))
+            // An error at the end of the transaction has no place, but concerns its only write.
+            let place = error.place.or((end - next == 1).then_some(next)).filter(|_| error.cause.is_invalid_record());
+            if let Some(((_, statement), write)) = place.and_then(|place| places.get(place).zip(writes.get(place)))
+                && let Err(cause) = self.check_evidence(statement, write, &error, place == Some(next)).await?
             {
                 self.wait(cause).await?;
                 continue;
@@ -356,7 +404,8 @@ impl JdbcSinkTask {
         records: &[SinkRecord],
         first: usize,
     ) -> Result<(Arc<[Write]>, Vec<(usize, Arc<Statement>)>), SinkError> {
-        let (mut writes, mut places) = (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()));
+        let mut writes = Vec::with_capacity(records.len());
+        let mut places: Vec<(usize, Arc<Statement>)> = Vec::with_capacity(records.len());
         for (record, place) in records.iter().zip(first..) {
             let statement = loop {
                 match self.statement(record).await {
@@ -367,6 +416,10 @@ impl JdbcSinkTask {
             };
             match statement {
                 Ok(Some((write, statement))) => {
+                    if places.last().is_none_or(|(_, last)| !Arc::ptr_eq(last, &statement)) {
+                        // A restarted task would not know the earlier unit.
+                        statement.check_units(&self.settings, record).map_err(SinkError::Permanent)?;
+                    }
                     writes.push(write);
                     places.push((place, statement));
                 }
@@ -384,32 +437,36 @@ impl JdbcSinkTask {
 
     /// The statement for a record. `None` if it would delete a row of a table that is missing.
     async fn statement(&mut self, record: &SinkRecord) -> Result<Option<(Write, Arc<Statement>)>, DataError> {
-        let is_tombstone = record.record.value.value == Value::Null;
-        if is_tombstone && !self.settings.deletes {
-            let cause = "it has no value, and delete.enabled is false. Set delete.enabled=true with \
-                         pk.mode=record_key to delete its row, or discard such deletes with the Filter \
-                         transformation and the RecordIsTombstone predicate";
+        let action = action(record);
+        if action == Action::Delete && !self.settings.deletes {
+            let cause = "it has no value, and deleting its row requires pk.mode=record_key and delete.enabled=true. \
+                         To discard such records, use the Filter transformation and the RecordIsTombstone predicate";
             return Err(DataError::invalid_record(cause));
         }
-        let slot = usize::from(is_tombstone);
+        let slot = match action {
+            Action::Write => 0,
+            Action::Delete => 1,
+            Action::Patch { .. } => 2,
+        };
         // Headers may differ from record to record.
         let is_stable = self.settings.key_mode != KeyMode::RecordHeader;
         let known = self.known.get(&record.record.topic).and_then(|known| known[slot].as_ref());
         // A record that does not fit is tried again with the current definition, because a column may have been
         // widened.
-        if let Some(Known { statement, .. }) = known.filter(|known| is_stable && known.fits(record))
+        if let Some(Known { statement, .. }) = known.filter(|known| is_stable && known.fits(record, &action))
             && let Ok(write) = statement.bind(&self.settings, record)
         {
             return Ok(Some((write, Arc::clone(statement))));
         }
-        let Some(known) = self.learn(record, is_tombstone).await? else { return Ok(None) };
+        let Some(known) = self.learn(record, action).await? else { return Ok(None) };
         let statement = Arc::clone(&known.statement);
         self.known.entry(record.record.topic.clone()).or_default()[slot] = Some(known);
         Ok(Some((statement.bind(&self.settings, record).map_err(DataError::invalid_record)?, statement)))
     }
 
     /// Makes the table fit a record, and the statement for it and for others with its schemas.
-    async fn learn(&mut self, record: &SinkRecord, is_tombstone: bool) -> Result<Option<Known>, DataError> {
+    async fn learn(&mut self, record: &SinkRecord, action: Action) -> Result<Option<Known>, DataError> {
+        let is_tombstone = action == Action::Delete;
         let layout = Layout::new(&self.settings, record).map_err(DataError::invalid_record)?;
         let name = self.settings.table_format.replace("${topic}", &record.record.topic);
         let quotes = self.settings.access.quotes;
@@ -417,28 +474,22 @@ impl JdbcSinkTask {
         let database = self.database.as_mut().ok_or_else(|| DataError::retriable("not connected"))?;
         let table = tables::named(database, &name).await?;
         let sql = Sql { dialect: database.dialect(), quotes };
-        self.settings.conversions.observe(&name, record.record.value.schema.as_ref().filter(|_| !is_tombstone));
         let table = match is_tombstone {
             true => self.tables.current(database, sql, &table).await?,
             false => self.tables.fit(database, &self.settings, &table, &layout).await?,
         };
         if is_tombstone && !table.exists() {
             tables::confirm_missing(database, sql, &table.name).await?;
-            if !self.settings.creates {
-                warnings::TABLE_MISSING.report(&name);
-            }
-            return Ok(None);
+            return if self.settings.creates { Ok(None) } else { Err(tables::missing(&table.name)) };
         }
         // A row that consists of its key has nothing to change.
         if !is_tombstone && self.settings.insert_mode == InsertMode::Update && layout.others.is_empty() {
             return Ok(None);
         }
-        let mut statement = Statement::new(&self.settings, sql, table, layout, is_tombstone)?;
-        statement.add_probe(database, &self.settings, sql, is_tombstone).await?;
-        let statement = Arc::new(statement);
+        let statement = Arc::new(Statement::new(database, &self.settings, table, layout, (record, &action)).await?);
         let record = &record.record;
         let (key, value) = (record.key.schema.clone(), record.value.schema.clone());
-        Ok(Some(Known { key, value, statement }))
+        Ok(Some(Known { key, value, action, statement }))
     }
 }
 

@@ -1,6 +1,5 @@
 //! [`Settings`]: the values of the sink's properties.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use ottla_connect_api::DataError;
@@ -8,9 +7,9 @@ use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 
 use super::super::properties::{
     AUTO_CREATE, AUTO_EVOLVE, Access, BATCH_SIZE, DELETE_ENABLED, FIELDS_WHITELIST, INSERT_MODE, MAX_RETRIES,
-    PK_FIELDS, PK_MODE, RETRY_BACKOFF, TABLE_NAME_FORMAT, URL, VALUE_COLUMN, duration,
+    PK_FIELDS, PK_MODE, RETRY_BACKOFF, TABLE_NAME_FORMAT, VALUE_COLUMN, duration,
 };
-use crate::database::conversions::Conversions;
+use crate::database::conversions::{Conversions, removed_values};
 
 /// What the worker does with records that the database refuses. The property is that of the worker.
 const TOLERANCE: &str = "errors.tolerance";
@@ -39,8 +38,6 @@ pub(super) enum KeyMode {
 #[derive(Debug)]
 pub(super) struct Settings {
     pub(super) access: Access,
-    /// A hash of `connection.url`, which distinguishes tables with the same name.
-    pub(super) database_id: u64,
     pub(super) insert_mode: InsertMode,
     pub(super) key_mode: KeyMode,
     pub(super) key_fields: Vec<String>,
@@ -70,14 +67,13 @@ impl Settings {
         }
         Ok(Self {
             access: Access::new(config)?,
-            database_id: BuildHasherDefault::<DefaultHasher>::default().hash_one(config.string(&URL)?),
             insert_mode: insert_mode(&config.string(&INSERT_MODE)?),
             key_mode,
             key_fields,
             whitelist: config.list(&FIELDS_WHITELIST)?,
             table_format: config.string(&TABLE_NAME_FORMAT)?,
             value_column: config.string(&VALUE_COLUMN)?,
-            deletes: config.boolean(&DELETE_ENABLED)?,
+            deletes: config.boolean(&DELETE_ENABLED)? && key_mode == KeyMode::RecordKey,
             creates: config.boolean(&AUTO_CREATE)?,
             evolves: config.boolean(&AUTO_EVOLVE)?,
             conversions: Conversions::new(config)?,
@@ -111,8 +107,9 @@ fn key_mode(text: &str) -> KeyMode {
 pub(in super::super) fn check(config: &Config) -> Vec<InvalidConfig> {
     let text = |key: &ConfigKey| config.string(key).unwrap_or_default();
     let (insert_mode, key_mode) = (insert_mode(&text(&INSERT_MODE)), key_mode(&text(&PK_MODE)));
-    let mut invalid = Vec::new();
-    if config.boolean(&DELETE_ENABLED) == Ok(true) && key_mode != KeyMode::RecordKey {
+    let mut invalid = removed_values(config);
+    let is_explicit = config.0.contains_key(DELETE_ENABLED.name);
+    if is_explicit && config.boolean(&DELETE_ENABLED) == Ok(true) && key_mode != KeyMode::RecordKey {
         invalid.push(config.invalid(&DELETE_ENABLED, "rows are deleted by the record's key: set pk.mode=record_key"));
     }
     if insert_mode != InsertMode::Insert && key_mode == KeyMode::None {

@@ -1,47 +1,51 @@
 //! [`Statement`]: the SQL and the column types for the records of one schema and one table.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
-use ottla_connect_api::data::{Type, Value};
 use ottla_connect_api::warnings::Warning;
 
-use super::super::database::{Database, Effect, Probe, Violation, Write, WriteError};
+use super::super::database::{Database, Effect, Probe, Subject, Violation, Write, WriteError};
 use super::super::dialect::{Dialect, MYSQL_FAIL, Sql};
 use super::super::value::Cell;
 use super::column::ColumnType;
 use super::keys::KeyCheck;
 use super::layout::{Layout, Target};
-use super::notations;
 use super::settings::{InsertMode, Settings};
 use super::tables::Table;
-use crate::database::collisions::StoredKey;
 use crate::database::conversions::Loss;
-use crate::warnings::{EXACT_DELETES, KEY_UNCHECKED, ROW_OVERWRITTEN, UPDATE_UNMATCHED};
+use crate::warnings::UPDATE_UNMATCHED;
 
-const KEY_MERGED: Warning = Warning {
-    code: "key_merged",
-    message: "a record selected the row of a different key, because the column's type or collation treats them as equal",
-    remedy: "use a variable-length text type with a binary collation, or set allow.lossy.keys=false",
-};
-const CONFLICT_RESOLVED: Warning = Warning {
-    message: "the table's ON CONFLICT clause replaced an existing row, or discarded the record",
-    remedy: "remove ON CONFLICT REPLACE or IGNORE from the table to reject such records",
-    ..ROW_OVERWRITTEN
-};
 const ROW_DISCARDED: Warning = Warning {
     code: "row_discarded",
-    message: "a trigger or rule discarded a record, or stored it in another table",
-    remedy: "if that is not intended, change the table's triggers or rules, and copy the rows again",
+    message: "a trigger, a rule or an ON CONFLICT clause discarded a row, or stored it in another table",
+    remedy: "if that is not intended, change the table, and copy the rows again",
 };
-const NOT_COMPARED: Warning = Warning {
-    remedy: "grant SELECT on the table, and USAGE on the schemas of its key's types and collations",
-    ..KEY_UNCHECKED
-};
-const UNKNOWN_COLLATIONS: Warning =
-    Warning { remedy: "grant SELECT on pg_proc, pg_index and pg_collation", ..KEY_UNCHECKED };
+const UNAVAILABLE_REMEDY: &str = "set REPLICA IDENTITY FULL on the source table, and take a new snapshot";
+
+/// What a record does to its row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Action {
+    Delete,
+    /// Writes all fields, as `insert.mode` specifies.
+    Write,
+    /// Updates the row except for the fields whose values the source could not read.
+    Patch {
+        /// The positions of those fields in the record's value.
+        unavailable: Vec<usize>,
+        /// Whether a later record deletes or replaces the row.
+        is_superseded: bool,
+    },
+}
+
+/// What it means if a statement changes no row.
+#[derive(Debug)]
+enum NoRow {
+    Expected,
+    Reported(Warning),
+    Rejected(DataError),
+}
 
 /// The SQL and the column types for the records of one schema and one table.
 #[derive(Debug)]
@@ -56,225 +60,195 @@ pub(super) struct Statement {
     /// See [`Write::multi_row_key`].
     multi_row_key: Option<usize>,
     pub(super) probe: Option<Arc<Probe>>,
-    /// What to report if the statement changes no row. `None` if that is normal.
-    no_row: Option<Warning>,
+    no_row: NoRow,
+    /// The mode that the statement has. `None` for a delete.
+    mode: Option<InsertMode>,
+    /// For an upsert or update, a query for the row with exactly the record's key.
+    lookup: Option<String>,
 }
 
 impl Statement {
-    pub(super) fn new(
+    /// `record` is one of those that the statement is for.
+    pub(super) async fn new(
+        database: &mut Database,
         settings: &Settings,
-        sql: Sql,
         table: Arc<Table>,
-        layout: Layout,
-        deletes: bool,
+        mut layout: Layout,
+        (record, action): (&SinkRecord, &Action),
     ) -> Result<Self, DataError> {
-        let (name, (keys, others)) = (table.name.to_string(), layout.names());
-        let kind = |column: &&str| match table.definition.column(sql, column) {
+        let (sql, name) = (Sql { dialect: database.dialect(), quotes: settings.access.quotes }, table.name.to_string());
+        let unavailable = take_unavailable(settings, &name, &mut layout, record, action)?;
+        let mode = match action {
+            Action::Delete => None,
+            _ if unavailable.is_some() => Some(InsertMode::Update),
+            _ => Some(settings.insert_mode),
+        };
+        let (definition, (keys, others)) = (&table.definition, layout.names());
+        let kind = |column: &&str| match definition.column(sql, column) {
             Some(column) => Ok(column.kind.clone()),
             None => Err(DataError::invalid_record(format!(
                 "table {name} has no column {column}: add or rename it with ALTER TABLE"
             ))),
         };
         let types = keys.iter().chain(&others).map(kind).collect::<Result<_, _>>()?;
-        let check = KeyCheck { settings, sql, table: &name, definition: &table.definition, keys: &keys };
-        let text = match settings.insert_mode {
-            _ if deletes => sql.delete(&table.name, &keys) + &check.of_where(deletes),
-            InsertMode::Insert => sql.insert(&table.name, &keys, &others),
-            // A mismatch of keys affects every record, so it fails the task regardless of errors.tolerance.
-            InsertMode::Upsert => sql.upsert(&table.name, &keys, &others, check.of_upsert()?.as_deref()),
-            InsertMode::Update => sql.update(&table.name, &keys, &others) + &check.of_where(deletes),
-        };
-        let definition = &table.definition;
-        let may_combine = if sql.dialect == Dialect::Mysql { !definition.lacks_rollback } else { definition.is_plain };
-        let multi_row_key = match settings.insert_mode {
-            _ if deletes || !may_combine => None,
-            InsertMode::Insert => Some(0),
-            InsertMode::Upsert => Some(keys.len()),
-            InsertMode::Update => None,
-        };
-        let no_row = match settings.insert_mode {
-            _ if deletes => None,
-            InsertMode::Update => Some(UPDATE_UNMATCHED),
-            // An upsert of only key columns leaves an existing row unchanged. MySQL's triggers cannot discard a row.
-            InsertMode::Upsert if others.is_empty() => None,
-            InsertMode::Insert | InsertMode::Upsert => (sql.dialect != Dialect::Mysql).then_some(ROW_DISCARDED),
-        };
-        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe: None, no_row })
-    }
-
-    /// Adds a probe if the table can treat different strings in the key as equal.
-    pub(super) async fn add_probe(
-        &mut self,
-        database: &mut Database,
-        settings: &Settings,
-        sql: Sql,
-        deletes: bool,
-    ) -> Result<(), DataError> {
-        if !deletes && settings.insert_mode == InsertMode::Insert {
-            return Ok(());
-        }
-        let (definition, upserts) = (&self.table.definition, !deletes && settings.insert_mode == InsertMode::Upsert);
-        if definition.collations.are_unknown
-            && self.layout.keys.iter().any(|key| matches!(key.schema.kind, Type::String))
-        {
-            UNKNOWN_COLLATIONS.report(&self.key_name());
-        }
-        let keys: Vec<&str> =
-            self.layout.keys.iter().filter_map(|key| Some(definition.column(sql, &key.name)?.name.as_str())).collect();
-        let Some((equal, different)) = definition.collations.conditions(sql, &keys, upserts) else { return Ok(()) };
-        let query = format!("SELECT 1 FROM {} WHERE {equal} AND ({different})", sql.table(&self.table.name));
-        let cause = format!(
-            "the record would change a row with different values in the key columns ({}): \
-             use a text type with a binary collation, or set allow.lossy.keys=true to change that row; \
-             records that are read again after a crash can also conflict with newer rows",
-            keys.join(", ")
-        );
-        let rejection = (!settings.conversions.allows(Loss::Key)).then(|| DataError::invalid_record(cause));
-        // The user may lack a privilege that only the probe needs.
-        match database.catalog(&query, vec![Cell::Null; keys.len()]).await {
+        // A mismatch of keys affects every record, so it fails the task regardless of errors.tolerance.
+        let check = KeyCheck { settings, sql, table: &name, definition, keys: &layout.keys };
+        let from = sql.table(&table.name);
+        let text = match (mode, &unavailable) {
             // After a key changes from bob to Bob, the delete for bob can arrive last, or be read again.
-            Ok(_) if deletes && rejection.is_some() => {
-                EXACT_DELETES.report(&self.key_name());
-                self.sql = format!("{} AND NOT ({different})", self.sql).into();
-            }
-            Ok(_) => {
-                // Each probe must see the preceding rows.
-                self.multi_row_key = None;
-                self.probe =
-                    Some(Arc::new(Probe { sql: query.into(), parameters: keys.len(), rejection, matches: 0.into() }))
-            }
-            Err(error) if error.is_retriable() => return Err(error),
-            Err(_) => NOT_COMPARED.report(&self.key_name()),
+            (None, _) => format!("DELETE FROM {from} WHERE {}", check.selection(false)?.exact()),
+            (Some(InsertMode::Insert), _) => sql.insert(&table.name, &keys, &others),
+            (Some(InsertMode::Upsert), _) => sql.upsert(&table.name, &keys, &others, check.of_upsert()?.as_deref()),
+            (_, Some(column)) if others.is_empty() => sql.touch(&table.name, &keys, column) + &check.of_update()?,
+            (Some(InsertMode::Update), _) => sql.update(&table.name, &keys, &others) + &check.of_update()?,
+        };
+        let (mut probe, mut lookup) = (None, None);
+        if let Some(mode @ (InsertMode::Upsert | InsertMode::Update)) = mode {
+            probe = new_probe(database, &check, &from, mode).await?;
+            lookup = Some(format!("SELECT 1 FROM {from} WHERE {}", check.selection(false)?.exact()));
         }
-        Ok(())
+        let may_combine = if sql.dialect == Dialect::Mysql { !definition.lacks_rollback } else { definition.is_plain };
+        let multi_row_key = match mode.filter(|_| may_combine && probe.is_none()) {
+            Some(InsertMode::Insert) => Some(0),
+            Some(InsertMode::Upsert) => Some(keys.len()),
+            _ => None,
+        };
+        let no_row = match (mode, unavailable) {
+            (None, _) => NoRow::Expected,
+            _ if matches!(action, Action::Patch { is_superseded: true, .. }) => NoRow::Expected,
+            (_, Some(column)) if settings.insert_mode == InsertMode::Upsert => {
+                NoRow::Rejected(DataError::invalid_record(format!(
+                    "the source could not read the value of column {column}, and no row has the record's key: \
+                     {UNAVAILABLE_REMEDY}"
+                )))
+            }
+            (Some(InsertMode::Update), _) => NoRow::Reported(UPDATE_UNMATCHED),
+            // An upsert of only key columns leaves an existing row unchanged. MySQL's triggers cannot discard a row.
+            (Some(InsertMode::Upsert), _) if others.is_empty() => NoRow::Expected,
+            _ if sql.dialect == Dialect::Mysql => NoRow::Expected,
+            _ => NoRow::Reported(ROW_DISCARDED),
+        };
+        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe, no_row, mode, lookup })
     }
 
-    /// Reports the keys that a transaction has merged, unless it was rolled back.
-    pub(super) fn end_transaction(&self, may_be_committed: bool) {
-        let count = self.probe.as_ref().map_or(0, |probe| probe.matches.swap(0, Ordering::Relaxed));
-        if count > 0 && may_be_committed {
-            KEY_MERGED.report_many(&self.key_name(), count);
-        }
+    /// The error for a write that has not stored its record, if it must be rolled back.
+    pub(super) fn rejection(&self, settings: &Settings, effect: &Effect) -> Option<WriteError> {
+        let (cause, violation) = match (effect, &self.no_row) {
+            (Effect::NoRow(_), NoRow::Rejected(cause)) => (cause.clone(), None),
+            (Effect::NoRow(_), _) => return None,
+            (Effect::Conflict(_, violation, subject), _) => {
+                let columns = if let Some(Subject::Columns(columns)) = subject { columns.as_slice() } else { &[] };
+                let (keys, is_duplicate) = (&self.layout.keys, *violation == Some(Violation::Duplicate));
+                let is_key = keys.iter().all(|key| columns.iter().any(|name| key.name.eq_ignore_ascii_case(name)));
+                let (loss, property) = if is_duplicate {
+                    (Loss::Key, "allow.lossy.keys")
+                } else {
+                    (Loss::Value, "allow.lossy.conversions")
+                };
+                // The clause is then the table's way to upsert.
+                if is_duplicate && is_key || settings.conversions.allows(loss) {
+                    return None;
+                }
+                let cause = format!(
+                    "the ON CONFLICT clause of column {} would lose a row or a value: remove the clause, or set \
+                     {property}=true",
+                    columns.join(", ")
+                );
+                (DataError::invalid_record(cause), is_duplicate.then_some(Violation::OtherKey))
+            }
+        };
+        Some(WriteError { place: Some(effect.place()), violation, ..cause.into() })
     }
 
     /// Reports a committed write that has not stored its record under its key.
-    pub(super) fn report(&self, effect: Effect) {
-        match effect {
-            Effect::NoRow(_) => {
-                if let Some(warning) = &self.no_row {
-                    warning.report(&self.name);
-                }
-            }
-            Effect::OtherRows(_, count) => ROW_OVERWRITTEN.report_many(&self.name, count),
-            Effect::Conflict(_) => CONFLICT_RESOLVED.report(&self.name),
+    pub(super) fn report(&self, effect: &Effect) {
+        match (effect, &self.no_row) {
+            (Effect::NoRow(_), NoRow::Reported(warning)) => warning.report(&self.name),
+            (Effect::NoRow(_), _) => {}
+            (Effect::Conflict(..), _) => ROW_DISCARDED.report(&self.name),
         }
-    }
-
-    fn key_name(&self) -> String {
-        format!("{}.{}", self.name, self.layout.names().0.join(", "))
     }
 
     fn columns(&self) -> impl Iterator<Item = (&Target, &ColumnType)> {
         self.layout.keys.iter().chain(&self.layout.others).zip(&self.types)
     }
 
+    /// Fails if a field has another time unit than in the previous record, and its column stores the bare integers.
+    pub(super) fn check_units(&self, settings: &Settings, record: &SinkRecord) -> Result<(), DataError> {
+        let has_unit = |field: &str| self.columns().all(|(target, kind)| target.name != field || kind.is_temporal());
+        settings.conversions.check_units(&self.name, self.mode.and(record.record.value.schema.as_ref()), has_unit)
+    }
+
     /// The statement with a record's values. Fails if a column would change one.
     pub(super) fn bind(&self, settings: &Settings, record: &SinkRecord) -> Result<Write, DataError> {
         let mut cells = Vec::with_capacity(self.types.len());
         let selects_rows = settings.insert_mode != InsertMode::Insert || settings.deletes;
-        let (clock, mut originals) = (&settings.access.credentials.clock, Vec::new());
         for (index, (target, kind)) in self.columns().enumerate() {
             let named = |cause| DataError::new(format!("table {}, column {}: {cause}", self.name, target.name));
             let mut to = settings.conversions.column(&self.name, &target.name);
             to.is_key = selects_rows && index < self.layout.keys.len();
             let mut cell = target.cell(record, to).map_err(named)?;
-            if to.is_key && settings.conversions.checks_collisions() && kind.can_merge(&cell, &target.schema, clock) {
-                originals.push((index, cell.clone()));
+            if to.is_key && cell == Cell::Null && self.mode != Some(InsertMode::Insert) {
+                to.lose("a null key selects no row: choose other key columns with pk.fields").map_err(named)?;
             }
-            kind.convert(&mut cell, &target.schema, clock, to).map_err(named)?;
+            kind.convert(&mut cell, &target.schema, &settings.access.credentials.clock, to).map_err(named)?;
             cells.push(cell);
         }
-        if !originals.is_empty() {
-            self.check_collision(settings, &originals, &cells)?;
-        }
-        if selects_rows {
-            self.check_notation(settings, &cells, record.record.value.value == Value::Null)?;
+        for (key, field) in &self.layout.shadowed {
+            let to = settings.conversions.column(&self.name, &key.name);
+            if !field.repeats(key, record, to) {
+                to.lose(format_args!(
+                    "table {}, column {}: the record's key and value differ in this field: use the producer's \
+                     key.converter, or name another column in pk.fields",
+                    self.name, key.name
+                ))?;
+            }
         }
         Ok(Write { sql: Arc::clone(&self.sql), cells, multi_row_key: self.multi_row_key })
     }
 
-    fn empty_key(&self, settings: &Settings) -> StoredKey {
-        StoredKey::new((settings.database_id, &self.table.definition.resolved_name))
-    }
-
-    /// Reports or rejects a key whose strings differ from those of an earlier key with the same values.
-    fn check_notation(&self, settings: &Settings, cells: &[Cell], deletes: bool) -> Result<(), DataError> {
-        let columns = || self.types.iter().zip(cells).take(self.layout.keys.len());
-        if columns().all(|(kind, cell)| kind.normalize(cell).is_none()) {
-            return Ok(());
-        }
-        let mut key = self.empty_key(settings);
-        for (kind, cell) in columns() {
-            match kind.normalize(cell) {
-                Some(value) => key.push(value, cell.text()),
-                None => key.push(cell.text(), ()),
-            }
-        }
-        if notations::collides(&key) && (deletes || settings.insert_mode != InsertMode::Insert) {
-            // This is no proof of a second row: a source that changes the scale of its key also changes the notation.
-            if !settings.conversions.allows(Loss::KeyDetail) {
-                return Err(DataError::new(format!(
-                    "table {}, column {}: the key differs from an earlier key only in its notation, so their rows \
-                     would merge: use a variable-length text type, or set allow.lossy.keys=true to accept the loss",
-                    self.name,
-                    self.layout.names().0.join(", ")
-                )));
-            }
-            KEY_MERGED.report(&self.key_name());
-        }
-        if deletes {
-            notations::forget(&key);
-        }
-        Ok(())
-    }
-
-    /// Fails if the key collides with an earlier one. `originals` are its values that can merge, with their positions.
-    fn check_collision(
+    /// The error for the operator if a violation concerns no value that the record has supplied.
+    pub(super) async fn table_fault(
         &self,
+        database: &mut Database,
         settings: &Settings,
-        originals: &[(usize, Cell)],
-        cells: &[Cell],
-    ) -> Result<(), DataError> {
-        let (mut key, mut names) = (self.empty_key(settings), Vec::new());
-        for (index, ((target, kind), cell)) in self.layout.keys.iter().zip(&self.types).zip(cells).enumerate() {
-            if let Some((_, original)) = originals.iter().find(|(position, _)| *position == index) {
-                kind.push_key(&mut key, original, cell, &settings.access.credentials.clock);
-                names.push(target.name.as_str());
-            } else {
-                key.push(cell.text(), ());
-            }
+        write: &Write,
+        error: &WriteError,
+    ) -> Result<Option<DataError>, DataError> {
+        let (table, cause) = (&self.name, &error.cause);
+        if error.violation == Some(Violation::Cardinality) && !write.sql.contains(MYSQL_FAIL) {
+            return Ok(Some(DataError::needs_operator(format!("table {table}: {cause}"))));
         }
-        key.check(&self.name, &names)
+        // The subject of a delete is in the table that refers to the row.
+        let (Some(subject), Some(_), None) = (&error.subject, self.mode, error.parameter) else { return Ok(None) };
+        let (sql, definition) =
+            (Sql { dialect: database.dialect(), quotes: settings.access.quotes }, &self.table.definition);
+        let columns = definition.columns_of(database, sql, &self.table.name, subject).await?;
+        // MySQL replaces a null in an AUTO_INCREMENT column.
+        let is_generated = |cell: &Cell| *cell == Cell::Null && error.violation == Some(Violation::Duplicate);
+        let mut given = self.columns().zip(&write.cells).filter(|(_, cell)| !is_generated(cell));
+        let is_given = given.any(|((target, _), _)| {
+            definition
+                .column(sql, &target.name)
+                .is_some_and(|column| columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name)))
+        });
+        Ok((!columns.is_empty() && !is_given).then(|| {
+            DataError::needs_operator(format!(
+                "table {table}, column {}: {cause}: the records have no value for this column; correct its default, \
+                 its sequence or its type with ALTER TABLE",
+                columns.join(", ")
+            ))
+        }))
     }
 
-    /// The error for the operator if a write has failed on a value that AUTO_INCREMENT generated, not on the record.
-    pub(super) fn auto_increment_error(&self, write: &Write, error: &WriteError) -> Option<DataError> {
-        let (column, indexes) = self.table.definition.auto_increment.as_ref()?;
-        let object = error.object.as_deref()?;
-        let is_of_column = match error.violation? {
-            // MySQL 8 qualifies the index with its table.
-            Violation::Duplicate => indexes.iter().any(|index| object.rsplit('.').next() == Some(index)),
-            _ => object.eq_ignore_ascii_case(column),
-        };
-        let mut values = self.columns().zip(&write.cells);
-        let is_given =
-            values.any(|((target, _), cell)| target.name.eq_ignore_ascii_case(column) && *cell != Cell::Null);
-        (is_of_column && !is_given).then(|| {
-            DataError::needs_operator(format!(
-                "table {}: AUTO_INCREMENT has run out of values for column {column}: widen it with ALTER TABLE: {}",
-                self.name, error.cause
-            ))
-        })
+    /// Whether skipping a write that conflicts with another row would leave an older version of its own row.
+    ///
+    /// After a crash, old records are written again and can conflict with newer rows. A row that stays behind then
+    /// keeps a unique value that later records need, and those would be skipped too, although they are valid.
+    pub(super) async fn would_stay_stale(&self, database: &mut Database, write: &Write) -> Result<bool, DataError> {
+        let Some(lookup) = &self.lookup else { return Ok(false) };
+        let key = write.cells.iter().take(self.layout.keys.len()).cloned().collect();
+        Ok(!database.texts(lookup, key).await?.is_empty())
     }
 
     /// Adds the table to the error for a write, and the column and the remedy if they are known.
@@ -309,9 +283,65 @@ impl Statement {
                 "table {table}: {error}: records that are read again after a crash can conflict with newer rows; \
                  the table needs insert.mode=upsert, and no unique index other than the key"
             ),
+            (Some(Violation::OtherKey), _) => format!("table {table}: {error}"),
             (_, Some((column, _))) => format!("table {table}, column {}: {error}: {remedy}", column.name),
             (Some(Violation::Value), None) => format!("table {table}: {error}: {remedy}"),
             _ => format!("table {table}: {error}"),
         })
+    }
+}
+
+/// Removes the columns whose values the source could not read, and returns the name of the first one.
+fn take_unavailable(
+    settings: &Settings,
+    table: &str,
+    layout: &mut Layout,
+    record: &SinkRecord,
+    action: &Action,
+) -> Result<Option<String>, DataError> {
+    let Action::Patch { is_superseded, .. } = action else { return Ok(None) };
+    let first = |targets: &[Target]| Some(targets.iter().find(|target| target.is_unavailable(record))?.name.clone());
+    let (column, inserts) = (first(&layout.others), settings.insert_mode == InsertMode::Insert);
+    if let Some(column) = first(&layout.keys).or_else(|| column.clone().filter(|_| inserts && !is_superseded)) {
+        return Err(DataError::invalid_record(format!(
+            "table {table}, column {column}: the source could not read the value: {UNAVAILABLE_REMEDY}"
+        )));
+    }
+    if inserts {
+        return Ok(None);
+    }
+    layout.others.retain(|target| !target.is_unavailable(record));
+    Ok(column)
+}
+
+/// The probe for an upsert or update, unless its key is certain to select only its own row.
+async fn new_probe(
+    database: &mut Database,
+    check: &KeyCheck<'_>,
+    from: &str,
+    mode: InsertMode,
+) -> Result<Option<Arc<Probe>>, DataError> {
+    let upserts = mode == InsertMode::Upsert;
+    let selection = check.selection(upserts)?;
+    let (condition, rejection) = match (if upserts { check.duplication()? } else { None }, &selection.different) {
+        (Some(error), _) => (format!("{} LIMIT 1 OFFSET 1", selection.exact()), error),
+        // MySQL's statements compare the keys themselves.
+        (None, Some(different)) if check.sql.dialect != Dialect::Mysql => {
+            let cause = format!(
+                "the record selects a row with different values in the key columns ({}): use a text type with a \
+                 binary collation, or set allow.lossy.keys=true to change that row; records that are read again \
+                 after a crash can also conflict with newer rows",
+                check.names()
+            );
+            (format!("{} AND ({different})", selection.equal), DataError::invalid_record(cause))
+        }
+        _ => return Ok(None),
+    };
+    let (query, parameters) = (format!("SELECT 1 FROM {from} WHERE {condition}"), check.keys.len());
+    // The user may lack a privilege that only the probe needs.
+    match database.catalog(&query, vec![Cell::Null; parameters]).await {
+        Ok(_) => Ok(Some(Arc::new(Probe { sql: query.into(), parameters, rejection }))),
+        Err(error) if error.is_retriable() => Err(error),
+        Err(error) => Err(check.unreadable("SELECT on them, and USAGE on the schemas of their types").context(error)),
     }
 }

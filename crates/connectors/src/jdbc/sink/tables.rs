@@ -34,6 +34,10 @@ pub(super) async fn named(database: &mut Database, name: &str) -> Result<TableNa
     Err(DataError::needs_operator(cause))
 }
 
+pub(super) fn missing(table: &TableName) -> DataError {
+    DataError::needs_operator(format!("table {table} is missing, and auto.create is false"))
+}
+
 /// Fails unless a table that the catalog omits is missing. MySQL's catalog also omits tables without privileges.
 pub(super) async fn confirm_missing(database: &mut Database, sql: Sql, table: &TableName) -> Result<(), DataError> {
     if sql.dialect != Dialect::Mysql {
@@ -211,9 +215,9 @@ impl Tables {
         layout: &Layout,
     ) -> Result<Arc<Table>, DataError> {
         if !settings.creates {
-            return Err(DataError::needs_operator(format!("table {table} is missing, and auto.create is false")));
+            return Err(missing(table));
         }
-        let collation = catalog::key_collation(database, table).await?;
+        let collation = catalog::key_collation(database).await?;
         let columns: Vec<_> = layout.keys.iter().chain(&layout.others).map(|t| (t.name.as_str(), &*t.schema)).collect();
         let statement = sql.create(table, &columns, &layout.names().0, collation.as_deref());
         let statement = statement.map_err(|cause| DataError::invalid_record(format!("table {table}, {cause}")))?;

@@ -86,7 +86,7 @@ const UPSERT: [(&str, &str); 5] = [
 fn upserts_and_deletes_follow_each_other_in_order() {
     let shop = Shop::new();
     run(async {
-        let mut task = shop.task(&[&UPSERT[..], &[("delete.enabled", "true")]].concat());
+        let mut task = shop.task(&UPSERT);
         // A transformation leaves the schema of a value that is null.
         let tombstone = Data { schema: order(0, "").schema, value: Value::Null };
         let records = vec![
@@ -104,6 +104,26 @@ fn upserts_and_deletes_follow_each_other_in_order() {
 }
 
 #[test]
+fn a_key_does_not_replace_a_different_field_with_its_name() {
+    let shop = Shop::new();
+    run(async {
+        let text =
+            |text: &str| Data { schema: Some(Arc::new(Schema::new(Type::String))), value: Value::String(text.into()) };
+        let records = [record(0, text("1"), order(1, "new")), record(1, text("Struct{id=2}"), order(2, "new"))];
+        let mut task = shop.task(&[&UPSERT[..], &[("errors.tolerance", "all")]].concat());
+        let errant = task.put(batch(records)).await.unwrap().rejected;
+        assert!(errant[0].cause.message.contains("column id: the record's key and value differ"), "{errant:?}");
+        assert_eq!(shop.rows("SELECT * FROM orders").await, ["1|new"]);
+    });
+}
+
+#[test]
+fn the_removed_value_auto_names_its_replacement() {
+    let invalid = settings::check(&config(&[("allow.lossy.keys", "auto")]));
+    assert!(matches!(&invalid[..], [one] if one.name == "allow.lossy.keys" && one.cause.contains("set it to true")));
+}
+
+#[test]
 fn a_table_gets_the_columns_of_later_records() {
     let shop = Shop::new();
     run(async {
@@ -112,7 +132,7 @@ fn a_table_gets_the_columns_of_later_records() {
         let price = (("price"), Logical::Decimal { scale: 2 }.schema().optional(), Value::Bytes(vec![4, 226].into()));
         let paid = (("paid"), Logical::Timestamp.schema().optional(), Value::Int64(1_000));
         assert_eq!(task.put(batch([record(1, key(2), data(vec![price, paid]))])).await.unwrap().rejected, []);
-        assert_eq!(shop.rows("SELECT id, state, price, paid FROM orders").await, ["1|new||", "2||12.5|1000"]);
+        assert_eq!(shop.rows("SELECT id, state, price, paid FROM orders").await, ["1|new||", "2||12.50|1000"]);
         let required = data(vec![("weight", Schema::new(Type::Int32), Value::Int32(1))]);
         let errant = task.put(batch([record(2, key(3), required)])).await.unwrap().rejected;
         assert!(errant[0].cause.to_string().contains("not optional and has no default"));
@@ -145,8 +165,9 @@ fn records_that_have_no_columns_name_the_cause() {
     let shop = Shop::new();
     let text = |text: &str| Value::String(text.to_owned());
     type Case<'c> = (&'c [(&'c str, &'c str)], Data, Data, &'c str);
-    let cases: [Case<'_>; 5] = [
-        (&[], Data::NULL, Data::NULL, "delete.enabled is false"),
+    let cases: [Case<'_>; 6] = [
+        (&[], Data::NULL, Data::NULL, "pk.mode=record_key"),
+        (&[("pk.mode", "record_key"), ("delete.enabled", "false")], key(1), Data::NULL, "delete.enabled=true"),
         (&[], Data::NULL, Data { schema: None, value: text("{}") }, "schemas.enable=true"),
         (&UPSERT, Data::NULL, order(1, "new"), "no key"),
         (&[("pk.mode", "record_value"), ("pk.fields", "nr")], Data::NULL, order(1, "new"), "pk.fields specifies nr"),
@@ -305,6 +326,9 @@ fn an_error_about_the_table_rejects_no_record() {
         let error = task.put(batch(records())).await.unwrap_err();
         assert!(error.cause().message.contains("auto.create is false"));
         assert!(error.is_retriable());
+        let mut deleting = shop.task(&[tolerant, ("pk.mode", "record_key"), ("pk.fields", "id")]);
+        let error = deleting.put(batch([record(0, key(1), Data::NULL)])).await.unwrap_err();
+        assert!(error.cause().message.contains("auto.create is false"));
         task.connected().await.unwrap().execute("CREATE TABLE orders (id INT, state TEXT)").await.unwrap();
         let error = shop.task(&[&UPSERT[..], &[tolerant]].concat()).put(batch(records())).await.unwrap_err();
         assert!(error.cause().message.contains("no unique index"), "{error}");

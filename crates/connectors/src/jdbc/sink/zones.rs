@@ -1,15 +1,13 @@
-//! [`ZonedText`]: the zone of a date or time string, and the key that a column stores for it.
+//! [`ZonedText`]: the zone of a date or time string, and the instant that it denotes.
 
-use super::super::clock::Clock;
-use super::super::value::{SECOND_US, parse_time, parse_timestamp};
-use crate::database::collisions::{StoredKey, truncate};
+use super::super::value::{Cell, DAY_US, SECOND_US, parse_time, parse_timestamp};
 
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, PartialEq, Eq)]
 enum Zone {
     /// Seconds east of UTC.
     Offset(i64),
     /// Such as `CEST`, whose meaning depends on the server's settings.
-    Name(String),
+    Name,
 }
 
 const UTC: Zone = Zone::Offset(0);
@@ -19,8 +17,8 @@ const UTC: Zone = Zone::Offset(0);
 pub(super) struct ZonedText<'t> {
     local: &'t str,
     zone: Option<Zone>,
-    /// Whether `PM` and `BC` follow the local time.
-    markers: [bool; 2],
+    /// Whether `AM`, `PM` or `BC` follows the local time.
+    has_marker: bool,
 }
 
 impl<'t> ZonedText<'t> {
@@ -42,44 +40,41 @@ impl<'t> ZonedText<'t> {
         let zone = match name.as_str() {
             "" => None,
             "Z" | "UTC" | "GMT" => Some(UTC),
-            _ => Some(offset_seconds(&name).map_or(Zone::Name(name), Zone::Offset)),
+            _ => Some(offset_seconds(&name).map_or(Zone::Name, Zone::Offset)),
         };
-        let markers = ["PM", "BC"].map(|marker| suffix.split(' ').any(|word| word.eq_ignore_ascii_case(marker)));
-        Self { local: text.strip_suffix(suffix).unwrap_or(text).trim_end(), zone, markers }
+        let has_marker =
+            ["AM", "PM", "BC"].iter().any(|marker| suffix.split(' ').any(|word| word.eq_ignore_ascii_case(marker)));
+        Self { local: text.strip_suffix(suffix).unwrap_or(text).trim_end(), zone, has_marker }
+    }
+
+    pub(super) fn has_zone(&self) -> bool {
+        self.zone.is_some()
     }
 
     pub(super) fn is_utc(&self) -> bool {
         self.zone == Some(UTC)
     }
 
-    /// Whether the string has the same meaning without its zone, when it is read in `db.timezone`.
-    pub(super) fn is_in(&self, clock: &Clock) -> bool {
-        let Some(Zone::Offset(seconds)) = self.zone else { return self.zone.is_none() };
-        let local = parse_timestamp(self.local).or_else(|| parse_time(self.local));
-        local.is_some_and(|local| clock.moment(local) == local - seconds * SECOND_US)
+    /// The timestamp, or else the time of day, in UTC. `None` unless the string is in ISO 8601 and has an offset.
+    pub(super) fn instant(&self) -> Option<Cell> {
+        let (Some(Zone::Offset(seconds)), false) = (&self.zone, self.has_marker) else { return None };
+        let offset = seconds * SECOND_US;
+        if let Some(us) = parse_time(self.local) {
+            return Some(Cell::Time((us - offset).rem_euclid(DAY_US)));
+        }
+        let local = extended(self.local).unwrap_or_else(|| self.local.replace('t', "T"));
+        let us = parse_timestamp(&local)?;
+        // Otherwise February 30 would become a day in March.
+        Cell::Timestamp(us).text().get(..10).filter(|date| local.starts_with(date))?;
+        Some(Cell::Timestamp(us - offset))
     }
+}
 
-    /// Adds the time, rounded to microseconds, to a key.
-    pub(super) fn push_to(self, key: &mut StoredKey, ignores_zone: bool) {
-        let (zone, (kept, digits)) = (self.zone.unwrap_or(UTC), truncate(self.local, 6));
-        let timestamp = parse_timestamp(&self.local.replace('/', "-"));
-        let mut offset = 0;
-        match zone {
-            _ if ignores_zone => key.push(self.markers, zone),
-            Zone::Offset(seconds) if timestamp.is_some() => {
-                offset = seconds * SECOND_US;
-                key.push(self.markers, ());
-            }
-            _ => key.push((self.markers, zone), ()),
-        }
-        match timestamp.or_else(|| parse_time(self.local)) {
-            Some(us) => {
-                let rounds_up = digits > "5" || digits == "5" && us % 2 != 0;
-                key.push(us - offset + i64::from(rounds_up), (digits, rounds_up));
-            }
-            None => key.push(kept, digits),
-        }
-    }
+/// Adds the separators to a timestamp in the basic format of ISO 8601, such as `20261025T021000`.
+fn extended(text: &str) -> Option<String> {
+    let (date, time) = text.split_once('T').filter(|(date, time)| date.len() == 8 && !time.contains(':'))?;
+    let (year, month, day) = (date.get(..4)?, date.get(4..6)?, date.get(6..)?);
+    Some(format!("{year}-{month}-{day}T{}:{}:{:0<2}", time.get(..2)?, time.get(2..4)?, time.get(4..)?))
 }
 
 /// Parses `+9`, `+0900`, `+09:00` and `+09:00:00`.
@@ -91,6 +86,9 @@ fn offset_seconds(text: &str) -> Option<i64> {
         3 | 4 => number * 100,
         _ => number,
     };
+    if hhmmss >= 240_000 {
+        return None;
+    }
     let seconds = hhmmss / 10_000 * 3_600 + hhmmss / 100 % 100 * 60 + hhmmss % 100;
     Some(if text.starts_with('-') { -seconds } else { seconds })
 }
@@ -98,64 +96,19 @@ fn offset_seconds(text: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::database::collisions::RecentKeys;
-
-    fn key(id: usize, time: &str) -> StoredKey {
-        let mut key = StoredKey::new(id);
-        ZonedText::parse(time).push_to(&mut key, true);
-        key
-    }
 
     #[test]
-    fn keys_conflict_exactly_if_one_local_time_has_two_zones() {
-        // Each group contains the notations of one value.
-        let times: [&[&str]; 10] = [
-            &["2026-10-25 02:30:00", "2026-10-25T02:30:00.000", "2026/10/25 2:30"],
-            &["2026-10-25 03:30"],
-            &["2026-10-25 02:10"],
-            &["2026-10-25 02:30:00.000001"],
-            &["28-Oct-2026 02:30 PM "],
-            &["2026-10-25", "2026-10-25T00:00:00"],
-            &["2026-10-26"],
-            &["02:30:00", "1970-01-01 02:30"],
-            &["20261027T023000"],
-            &["28-Oct-2026 02:30 AM "],
-        ];
-        let zones: [&[&str]; 6] = [
-            &["", "Z", " utc", "+00:00"],
-            &["+02:00", "+0200", " +2"],
-            &["-02:00"],
-            &["+02:30"],
-            &[" CET", " cet"],
-            &[" CEST"],
-        ];
-        let numbered = |groups: &[&[&'static str]]| -> Vec<(usize, &'static str)> {
-            groups.iter().enumerate().flat_map(|(index, group)| group.iter().map(move |text| (index, *text))).collect()
-        };
-        let mut keys = Vec::new();
-        for (time, local) in numbered(&times) {
-            for (zone, suffix) in numbered(&zones) {
-                let text = [local, suffix].concat();
-                keys.extend([1, 2].map(|id| ((id, time), zone, key(id, &text), text.clone())));
-            }
+    fn an_offset_is_converted_only_if_the_instant_is_certain() {
+        let instant = |text| ZonedText::parse(text).instant().map(|cell| cell.text());
+        for text in ["2026-01-01T10:00:00+09:00", "2026-01-01 10:00 +9", "20260101T100000+0900", "2026-01-01T01:00Z"] {
+            assert_eq!(instant(text).as_deref(), Some("2026-01-01 01:00:00.000000"), "{text}");
         }
-        for first in &keys {
-            for second in &keys {
-                let (mut offsets, merges) = (RecentKeys::new(), first.0 == second.0 && first.1 != second.1);
-                let admitted = [first, second, second, first].map(|key| offsets.admit(&key.2));
-                assert_eq!(admitted, [true, !merges, !merges, true], "{}, {}", first.3, second.3);
-            }
+        assert_eq!(instant("01:00:00.5+02").as_deref(), Some("23:00:00.500000"));
+        for text in ["2026-10-25 02:30 CET", "2026-02-30T10:00+01", "2026-01-01 02:30 PM +01", "10:00+4294967295"] {
+            assert_eq!((ZonedText::parse(text).has_zone(), instant(text)), (true, None), "{text}");
         }
-    }
-
-    #[test]
-    fn a_time_zone_has_one_offset_for_each_local_time() {
-        let berlin = Clock::parse("Europe/Berlin").unwrap();
-        for text in ["2026-10-25 02:30+01", "2026-07-01+02:00", "10:00+01", "0044-03-15 BC", "-infinity", "é", ""] {
-            assert!(ZonedText::parse(text).is_in(&berlin), "{text}");
-        }
-        for text in ["2026-10-25 02:30+02", "2026-07-01Z", "2026-10-25 02:30 CET", "10:00+4294967295"] {
-            assert!(!ZonedText::parse(text).is_in(&berlin), "{text}");
+        for text in ["2026-10-25 02:30", "0044-03-15 BC", "-infinity", "-15:30:00", "é", ""] {
+            assert!(!ZonedText::parse(text).has_zone(), "{text}");
         }
     }
 }

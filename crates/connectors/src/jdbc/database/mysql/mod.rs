@@ -16,10 +16,9 @@ pub(super) use self::login::takes;
 use self::places::{positional, repeated};
 use self::values::{Reading, column, stored};
 use super::super::clock::Clock;
-use super::super::dialect::MYSQL_OVERWRITES;
 use super::super::url::ServerUrl;
 use super::super::value::Cell;
-use super::{Column, Credentials, Effect, Selected, Write, WriteError, rejection};
+use super::{Column, Credentials, Effect, Probes, Selected, Write, WriteError, rejection};
 use crate::database::mysql::{self, InUse, classify};
 use crate::database::server_error;
 
@@ -106,7 +105,12 @@ impl Mysql {
     }
 
     /// Runs statements in one transaction. `first` is the place of the first one.
-    pub(super) async fn write(&mut self, writes: &[Write], first: usize) -> Result<Vec<Effect>, WriteError> {
+    pub(super) async fn write(
+        &mut self,
+        writes: &[Write],
+        first: usize,
+        probes: &Probes,
+    ) -> Result<Vec<Effect>, WriteError> {
         let limit = self.max_value_bytes;
         for (write, place) in writes.iter().zip(first..) {
             if let Some(index) = write.cells.iter().position(|cell| cell.size() > limit) {
@@ -120,7 +124,7 @@ impl Mysql {
         self.execute("START TRANSACTION").await?;
         let (clock, generation) = (self.reading.clock.clone(), self.generation);
         let connection = self.connection().await?;
-        let outcome = write_all(connection, &clock, generation, writes, first).await;
+        let outcome = write_all(connection, &clock, generation, writes, first, probes).await;
         if outcome.is_err() {
             // The error of the write is the cause.
             let _ = self.execute("ROLLBACK").await;
@@ -216,6 +220,7 @@ async fn write_all(
     generation: u64,
     writes: &[Write],
     first: usize,
+    probes: &Probes,
 ) -> Result<Vec<Effect>, WriteError> {
     let (mut place, mut effects) = (first, Vec::new());
     for same in writes.chunk_by(|one, next| one.sql == next.sql) {
@@ -226,15 +231,16 @@ async fn write_all(
             let may_combine = rest.first().is_some_and(|write| write.multi_row_key.is_some());
             let size = if may_combine && repeated(&sql, places.len(), 2).is_some() { group(rest) } else { 1 };
             let (chunk, later) = rest.split_at(size);
-            let counts_overwrites = sql.contains(MYSQL_OVERWRITES);
-            write_chunk(connection, clock, (&sql, &places), chunk, place, counts_overwrites).await?;
-            if counts_overwrites {
-                let count: Option<Row> =
-                    connection.query_first(format!("SELECT {MYSQL_OVERWRITES}")).await.map_err(classify)?;
-                let count = count.and_then(|row| row.get_opt(0)?.ok()).filter(|count| *count > 0);
-                effects.extend(count.map(|count| Effect::OtherRows(place, count)));
-            } else if connection.affected_rows() == 0 {
+            write_chunk(connection, clock, (&sql, &places), chunk, place).await?;
+            if connection.affected_rows() == 0 {
                 effects.push(Effect::NoRow(place));
+            }
+            if let (Some(probe), [write]) = (probes.get(&place), chunk) {
+                let (query, places) = positional(&format!("{} /* {generation} */", probe.sql));
+                let key = params(values(write, clock, &places, place)?);
+                if connection.exec_first::<Row, _, _>(query, key).await.map_err(classify)?.is_some() {
+                    return Err(probe.error(place));
+                }
             }
             (rest, place) = (later, place + size);
         }
@@ -261,21 +267,12 @@ async fn write_chunk(
     (sql, places): (&str, &[usize]),
     chunk: &[Write],
     first: usize,
-    counts_overwrites: bool,
 ) -> Result<(), WriteError> {
     let mut all = Vec::with_capacity(chunk.len());
     for (write, place) in chunk.iter().zip(first..) {
-        let cells = clock.write(&write.cells, false);
-        let values = places.iter().map(|number| {
-            let index = number.wrapping_sub(1);
-            let value =
-                cells.get(index).ok_or_else(|| DataError::needs_operator("the statement has a ? without a value"))?;
-            stored(value).map_err(|cause| invalid_value(place, index, cause))
-        });
-        all.push(values.collect::<Result<Vec<_>, _>>()?);
+        all.push(values(write, clock, places, place)?);
     }
     if let Some(several) = repeated(sql, places.len(), chunk.len()).filter(|_| chunk.len() > 1) {
-        reset_overwrites(connection, counts_overwrites).await?;
         let together = all.iter().flatten().cloned().collect();
         match connection.exec_drop(several, params(together)).await {
             Ok(()) => return Ok(()),
@@ -285,7 +282,6 @@ async fn write_chunk(
             Err(_) => {}
         }
     }
-    reset_overwrites(connection, counts_overwrites).await?;
     for (values, place) in all.into_iter().zip(first..) {
         let written = connection.exec_drop(sql, params(values)).await;
         written.map_err(|error| WriteError { place: Some(place), ..rejection::of_mysql(error) })?;
@@ -293,12 +289,16 @@ async fn write_chunk(
     Ok(())
 }
 
-/// Precedes each attempt, because a failed statement does not roll back the variable.
-async fn reset_overwrites(connection: &mut Conn, is_used: bool) -> Result<(), DataError> {
-    if is_used {
-        connection.query_drop(format!("SET {MYSQL_OVERWRITES} = 0")).await.map_err(classify)?;
-    }
-    Ok(())
+/// The values of a write for the numbered places of a statement.
+fn values(write: &Write, clock: &Clock, places: &[usize], place: usize) -> Result<Vec<mysql_async::Value>, WriteError> {
+    let cells = clock.write(&write.cells, false);
+    let values = places.iter().map(|number| {
+        let index = number.wrapping_sub(1);
+        let value =
+            cells.get(index).ok_or_else(|| DataError::needs_operator("the statement has a ? without a value"))?;
+        stored(value).map_err(|cause| invalid_value(place, index, cause))
+    });
+    values.collect()
 }
 
 fn invalid_value(place: usize, parameter: usize, cause: impl std::fmt::Display) -> WriteError {
