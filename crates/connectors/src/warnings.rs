@@ -36,20 +36,10 @@ pub(crate) const RECORD_SKIPPED: Warning = Warning {
     message: "skipped an invalid record",
     remedy: "see the worker's log for the cause",
 };
-pub(crate) const VERSION_CONFLICT: Warning = Warning {
-    code: "version_conflict",
-    message: "discarded a record after a version conflict, which is harmless after a redelivery",
-    remedy: "if another partition or topic writes the same documents, use a new index or upserts",
-};
 pub(crate) const UPDATE_UNMATCHED: Warning = Warning {
     code: "update_unmatched",
     message: "an update matched no row or document, so its record was not stored",
     remedy: "use upserts, or copy the missing rows or documents first",
-};
-pub(crate) const FAILURE_STORE: Warning = Warning {
-    code: "failure_store_used",
-    message: "the server wrote a document to the failure store instead of the data stream",
-    remedy: "search the failure store for the cause, or disable it so that the server rejects such documents",
 };
 pub(crate) const SAMPLE_DISCARDED: Warning = Warning {
     code: "sample_discarded",

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use ottla_http::Method;
 use serde_json::json;
 
@@ -24,6 +25,9 @@ fn opensearch_gets_the_right_documents() {
         let sink = [OPENSEARCH, ("connection.url", url.as_str()), ("schema.ignore", "true"), ("batch.size", "100")];
         dates_near_1970_are_not_years(&node, &server, &worker, &sink).await;
         repeated_keys_and_records_are_no_errors(&node, &server, &worker, &sink).await;
+        a_key_that_moves_is_updated_or_fails_the_task(&node, &server, &worker, &sink).await;
+        a_data_stream_discards_only_equal_documents(&node, &worker, &sink).await;
+        nulls_digits_and_deletes_are_kept(&node, &server, &worker, &sink).await;
         a_forbidden_write_is_no_dead_letter(&node, &server, &worker, &sink).await;
         a_recreated_topic_loses_no_records(&node, &server, &worker, &sink).await;
         worker.stop().await;
@@ -77,15 +81,71 @@ async fn repeated_keys_and_records_are_no_errors(
 ) {
     produce(node, "keys", 0..2000, 10).await;
     // For the later connectors, every record is a version conflict.
-    for (name, own) in
-        [("strict", ("behavior.on.version.conflict", "fail")), ("second", OPENSEARCH), ("third", ELASTICSEARCH)]
-    {
+    for (name, own) in [("first", OPENSEARCH), ("second", OPENSEARCH), ("third", ELASTICSEARCH)] {
         worker.put(name, sink, &[("topics", "keys"), own]).await;
         worker.commits(name, 2000).await;
         assert_eq!(numbers(server, "keys").await, Vec::from_iter(1990..2000));
     }
-    worker.seek("strict", "keys", 0).await;
-    assert!(worker.failure("strict").await.contains("behavior.on.version.conflict"));
+}
+
+/// Writes a record with the key `k`.
+async fn send(node: &Node, topic: &str, partition: i32, value: Option<&str>) {
+    let mut config = ProducerConfig::default();
+    config.client.set("bootstrap.servers", &node.bootstrap()).unwrap();
+    let producer = Producer::connect(config).await.unwrap();
+    let (partition, value) = (Some(partition), value.map(str::as_bytes));
+    let record = ProducerRecord { key: Some(b"k"), partition, value, ..ProducerRecord::new(topic, b"") };
+    producer.send(record).await.unwrap().wait().await.unwrap();
+}
+
+async fn a_key_that_moves_is_updated_or_fails_the_task(
+    node: &Node,
+    server: &OpenSearch,
+    worker: &RestWorker,
+    sink: &[(&str, &str)],
+) {
+    node.create("moved", 2).await;
+    worker.put("moved", sink, &[("topics", "moved")]).await;
+    for (n, partition) in [(1, 0), (2, 0), (3, 1)] {
+        send(node, "moved", partition, Some(&json!({"n": n}).to_string())).await;
+        worker.commits("moved", n).await;
+        assert_eq!(numbers(server, "moved").await, [n]);
+    }
+    send(node, "moved", 0, Some(r#"{"n":4}"#)).await;
+    assert!(worker.failure("moved").await.contains("another partition"));
+}
+
+async fn a_data_stream_discards_only_equal_documents(node: &Node, worker: &RestWorker, sink: &[(&str, &str)]) {
+    produce(node, "events", 0..2, 2).await;
+    for name in ["events", "replay"] {
+        worker.put(name, sink, &[("topics", "events"), ("data.stream.enabled", "true")]).await;
+        worker.commits(name, 2).await;
+    }
+    produce(node, "events", 2..3, 2).await;
+    assert!(worker.failure("events").await.contains("key.ignore=true"));
+}
+
+async fn nulls_digits_and_deletes_are_kept(node: &Node, server: &OpenSearch, worker: &RestWorker, sink: &[(&str, &str)]) {
+    let decimal = "org.apache.kafka.connect.data.Decimal";
+    let fields = json!([
+        {"field": "n", "type": "int32", "optional": true, "default": 7},
+        {"field": "price", "type": "bytes", "name": decimal, "parameters": {"scale": "2"}},
+    ]);
+    let record = json!({"schema": {"type": "struct", "fields": fields}, "payload": {"n": null, "price": "f/////////8="}});
+    send(node, "exact", 0, Some(&record.to_string())).await;
+    let own = [
+        ("topics", "exact"),
+        ("schema.ignore", "false"),
+        ("value.converter", "org.apache.kafka.connect.json.JsonConverter"),
+        ("value.converter.replace.null.with.default", "false"),
+    ];
+    worker.put("exact", sink, &own).await;
+    worker.commits("exact", 1).await;
+    let query = json!({"query": {"bool": {"must": {"range": {"price": {"gt": 9e16}}}, "must_not": {"term": {"n": 7}}}}});
+    assert_eq!(server.search("exact", &query).await[0]["_source"], json!({"n": null, "price": "92233720368547758.07"}));
+    send(node, "exact", 0, None).await;
+    worker.commits("exact", 2).await;
+    assert!(server.search("exact", &json!({})).await.is_empty());
 }
 
 async fn a_recreated_topic_loses_no_records(

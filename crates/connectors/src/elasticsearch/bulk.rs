@@ -4,16 +4,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ottla_connect_api::DataError;
-use ottla_env::log_limit::LogLimit;
-
 use ottla_http::Method;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::access::Client;
-use super::generations::check_conflict;
 use super::operation::Operation;
-use super::settings::{OnRefusal, Settings};
+use super::settings::{Id, OnRefusal, Settings};
 use super::verdict::{Verdict, attribute, verdicts};
+use super::version::is_redelivery;
 use crate::{retry, warnings};
 
 /// Asks only for what [`verdicts`] reads.
@@ -23,7 +21,9 @@ const MEDIA_TYPE: &str = "application/x-ndjson";
 const INVALID_OPERATION: [&str; 3] =
     ["action_request_validation_exception", "x_content_parse_exception", "json_parse_exception"];
 
-static LOG_LIMIT: LogLimit = LogLimit::new();
+const CONFLICT_REMEDY: &str = "the document was written from another partition or topic, or is an earlier one with this \
+    key in a data stream. Use a new index, upserts or key.ignore=true; restore the topic IDs if _meta has lost them; or \
+    set behavior.on.version.conflict=ignore to discard such records";
 
 /// An operation, and the number of its record.
 pub(super) type Numbered = (u64, Operation);
@@ -68,38 +68,24 @@ pub(super) async fn write(
                 again.push(((number, operation), cause));
                 continue;
             }
-            if let Verdict::Conflict(cause) = &verdict
-                && settings.documents.version_header.is_none()
-            {
-                check_conflict(cause)?;
-            }
             let (on_refusal, cause) = match verdict {
                 Verdict::Written => continue,
-                Verdict::FailureStore => {
-                    warnings::FAILURE_STORE.report("");
-                    continue;
-                }
                 Verdict::Failed(error) if error.is_retriable() => {
                     again.push(((number, operation), error.message));
                     continue;
                 }
                 // Others have changed the document in the meantime. The next attempt sees their changes.
-                Verdict::Conflict(cause) if operation.updates => {
+                Verdict::Conflict { cause, .. } if operation.updates => {
                     again.push(((number, operation), cause));
                     continue;
                 }
-                Verdict::Conflict(cause) if settings.on_conflict == OnRefusal::Report => {
-                    let hint = "behavior.on.version.conflict=warn keeps the stored document and discards the record";
-                    (OnRefusal::Report, format!("{cause}; {hint}"))
-                }
-                Verdict::Conflict(cause) if settings.on_conflict == OnRefusal::Warn => {
-                    if let Some(suppressed) = LOG_LIMIT.allow("conflict") {
-                        tracing::warn!(cause, suppressed, "discarded a record after a version conflict");
+                Verdict::Conflict { cause, index } => {
+                    if is_harmless(&client, &settings, &operation, &cause, &index).await? {
+                        continue;
                     }
-                    warnings::VERSION_CONFLICT.report("");
-                    continue;
+                    let cause = format!("{cause}; {CONFLICT_REMEDY}");
+                    (settings.on_conflict.ok_or_else(|| DataError::needs_operator(&cause))?, cause)
                 }
-                Verdict::Conflict(cause) => (settings.on_conflict, cause),
                 Verdict::Failed(error) if error.is_invalid_record() => (settings.on_malformed, error.message),
                 Verdict::Failed(error) => return Err(error),
                 Verdict::Ambiguous(cause) => return Err(DataError::new(cause)),
@@ -112,6 +98,30 @@ pub(super) async fn write(
         }
     }
     Ok(refused)
+}
+
+/// Whether the document that caused a version conflict is that of this record, or of a later one.
+async fn is_harmless(
+    client: &Client,
+    settings: &Settings,
+    operation: &Operation,
+    conflict: &str,
+    index: &str,
+) -> Result<bool, DataError> {
+    if !settings.target.is_stream() {
+        return Ok(settings.documents.version_header.is_some() || is_redelivery(conflict));
+    }
+    if operation.id == Id::Place {
+        return Ok(true);
+    }
+    // A data stream has no versions, so only the stored document shows whether another record has the same key.
+    let Some((id, document)) = operation.created() else { return Ok(false) };
+    let request = json!({ "docs": [{ "_index": index, "_id": id }] }).to_string().into_bytes();
+    let answer: Json = serde_json::from_slice(&client.expect(Method::POST, "/_mget", request).await?).unwrap_or_default();
+    match answer.pointer("/docs/0/error") {
+        Some(error) => Err(DataError::new(format!("{conflict}; the stored document cannot be read: {error}"))),
+        None => Ok(answer.pointer("/docs/0/_source") == Some(&document)),
+    }
 }
 
 /// Skips a record, or returns what the worker must hear.

@@ -12,8 +12,7 @@ pub(super) struct Style {
     pub(super) compact_maps: bool,
 }
 
-/// Structs become maps, decimal numbers floating-point ones, and dates milliseconds since the Unix epoch, which is how
-/// indexes read them.
+/// Structs become maps, decimals numbers, and dates milliseconds since the Unix epoch, which is how indexes read them.
 ///
 /// # Errors
 /// When a required value is null, or a value does not fit its schema.
@@ -21,8 +20,8 @@ pub(super) fn plain(style: Style, schema: Option<&Schema>, value: Value) -> Resu
     let Some(schema) = schema else { return Ok(value) };
     Ok(match (value, &schema.kind) {
         (Value::Null, _) => match &schema.default {
-            Some(default) if *default != Value::Null => plain(style, Some(schema), default.clone())?,
             _ if schema.is_optional => Value::Null,
+            Some(default) if *default != Value::Null => plain(style, Some(schema), default.clone())?,
             _ => return Err(DataError::new(format!("a required {} is null", schema.kind.name()))),
         },
         (Value::Struct(values), Type::Struct(fields)) if values.len() == fields.len() => {
@@ -58,12 +57,23 @@ fn listed(entries: Vec<(Value, Value)>) -> Vec<Value> {
 fn logical(schema: &Schema, value: Value) -> Result<Value, DataError> {
     Ok(match (schema.logical(), value) {
         (Some(Logical::Decimal { scale }), Value::Bytes(bytes)) => {
-            let number = Decimal::from_bytes(&bytes, scale).and_then(|number| number.to_string().parse().ok());
-            Value::Float64(number.ok_or_else(|| DataError::new("a decimal number is too long"))?)
+            let number = Decimal::from_bytes(&bytes, scale).ok_or_else(|| DataError::new("a decimal number is too long"))?;
+            let text = number.to_string();
+            // The server parses numbers as doubles, but keeps a string as it is and also indexes it in a numeric field.
+            match text.parse() {
+                Ok(double) if prints_as(double, &number) => Value::Float64(double),
+                _ => Value::String(text),
+            }
         }
         (Some(Logical::Date), Value::Int32(days)) => Value::Int64(i64::from(days) * DAY_MS),
         (_, value) => value,
     })
+}
+
+/// Whether the shortest form of a double has the value of a decimal.
+fn prints_as(double: f64, number: &Decimal) -> bool {
+    number.precision() <= f64::DIGITS as usize && double.is_normal()
+        || Decimal::parse(&format!("{double:e}")).and_then(|printed| printed.with_scale(number.scale())).as_ref() == Some(number)
 }
 
 /// The member of a map, by its name.
@@ -80,13 +90,22 @@ mod tests {
     use crate::testing::field;
 
     #[test]
+    fn a_decimal_keeps_its_digits() {
+        let long = "12345678901234567.89";
+        for (text, expected) in [("0.00", Value::Float64(0.0)), (long, Value::String(long.to_owned()))] {
+            let value = Value::Bytes(Decimal::integer(text, 2).unwrap().into());
+            assert_eq!(logical(&Logical::Decimal { scale: 2 }.schema(), value), Ok(expected));
+        }
+    }
+
+    #[test]
     fn values_take_the_form_that_indexes_read() {
         let map = Type::Map(Arc::new(Schema::new(Type::String)), Arc::new(Schema::new(Type::Int32)));
         let schema = Schema::new(Type::Struct(vec![
             field("price", Logical::Decimal { scale: 2 }.schema()),
             field("day", Logical::Date.schema()),
             field("tags", Schema::new(map)),
-            field("note", Schema::new(Type::String).optional()),
+            field("note", Schema { default: Some(Value::String("new".to_owned())), ..Schema::new(Type::String).optional() }),
         ]));
         let tags = Value::Map(vec![(Value::String("a".to_owned()), Value::Int32(1))]);
         let value =

@@ -18,8 +18,6 @@ use super::access::Client;
 
 /// The member of `_meta` for a topic is this prefix and its name.
 const PREFIX: &str = "ottla_topic_ids:";
-/// The versions of one generation. The number is decimal so that a version shows its offset.
-pub(super) const VERSIONS: i64 = 1_000_000_000_000_000;
 /// The versions of later generations would exceed 63 bits.
 const MAX_GENERATIONS: usize = if cfg!(test) { 3 } else { 9_000 };
 /// Indexes that the task remembers.
@@ -64,10 +62,10 @@ impl Generations {
                 // Only this task knows that the topic was recreated.
                 return Err(SinkError::Permanent(DataError::new(format!(
                     "topic {topic} was recreated, and its ID cannot be stored in the mapping of {resource}: {cause}; \
-                     use a new index, because a restart with this one discards records"
+                     use a new index"
                 ))));
             }
-            tracing::warn!(%topic, index = resource, cause, "cannot store the topic ID in the mapping; records are lost if the topic is recreated");
+            tracing::warn!(%topic, index = resource, cause, "cannot store the topic ID in the mapping; a recreated topic will need a new index");
             ids = vec![id.clone()];
         }
         if self.known.len() >= MAX_KNOWN {
@@ -132,34 +130,4 @@ async fn register(
         time::sleep(began.elapsed()).await;
     }
     Ok(Err("the server did not keep the update".to_owned()))
-}
-
-/// The generation in a version, unless another program chose it, such as a time in microseconds.
-/// That would stand for more than 10^14 records in a partition.
-fn generation_of(version: i64) -> Option<i64> {
-    (version % VERSIONS <= VERSIONS / 10).then_some(version / VERSIONS)
-}
-
-/// Fails if the message of a version conflict shows a document of a later generation. No offset could replace it.
-pub(super) fn check_conflict(cause: &str) -> Result<(), DataError> {
-    let generation = |label: &str| generation_of(cause.rsplit_once(label)?.1.split_once(']')?.0.parse::<i64>().ok()?);
-    match generation("current version [").zip(generation("provided [")) {
-        Some((stored, own)) if stored > own => Err(DataError::new(format!(
-            "{cause}; the document was written from a recreated topic: restore the topic IDs in the _meta field of the \
-             mapping, or use a new index if other topics or clusters write the same documents"
-        ))),
-        _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_version_from_another_program_is_an_ordinary_conflict() {
-        let fails = |stored: i64| check_conflict(&format!("current version [{stored}], provided [3]")).is_err();
-        assert_eq!([5, 1_790_000_000_000_000, i64::MAX].map(fails), [false; 3]);
-        assert_eq!([VERSIONS, 8_999 * VERSIONS + 5_000_000_000].map(fails), [true; 2]);
-    }
 }

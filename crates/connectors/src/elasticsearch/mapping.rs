@@ -1,7 +1,7 @@
 //! [`mapping`]: the types of an index's fields, from the schema of its records.
 
 use ottla_connect_api::DataError;
-use ottla_connect_api::data::{DAY_MS, Decimal, Logical, Schema, Type, Value};
+use ottla_connect_api::data::{Logical, Schema, Type};
 use serde_json::{Map, Value as Json, json};
 
 use super::operation::TIMESTAMP;
@@ -66,35 +66,14 @@ fn field(schema: &Schema, compact_maps: bool, depth: usize) -> Result<Json, Data
     if name == "date" {
         field["format"] = json!(DATE_FORMAT);
     }
-    if let Some(default) = schema.default.as_ref().and_then(|default| null_value(schema, default)) {
-        field["null_value"] = default;
-    }
     Ok(field)
-}
-
-/// A default, which the index takes for null.
-fn null_value(schema: &Schema, default: &Value) -> Option<Json> {
-    Some(match (schema.logical(), default) {
-        (Some(Logical::Decimal { scale }), Value::Bytes(bytes)) => {
-            json!(Decimal::from_bytes(bytes, scale)?.to_string().parse::<f64>().ok()?)
-        }
-        (Some(Logical::Date), Value::Int32(days)) => json!(i64::from(*days) * DAY_MS),
-        (_, Value::Int8(number)) => json!(number),
-        (_, Value::Int16(number)) => json!(number),
-        (_, Value::Int32(number)) => json!(number),
-        (_, Value::Int64(number)) => json!(number),
-        (_, Value::Float32(number)) => json!(number),
-        (_, Value::Float64(number)) => json!(number),
-        (_, Value::Boolean(value)) => json!(value),
-        _ => return None,
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use ottla_connect_api::data::Field;
+    use ottla_connect_api::data::{Field, Value};
 
     use super::*;
 
@@ -115,7 +94,7 @@ mod tests {
         let schema = Schema::new(Type::Struct(fields.into()));
         let text = json!({"type": "text", "fields": {"keyword": {"type": "keyword", "ignore_above": 256}}});
         let mut expected = json!({"properties": {
-            "count": {"type": "integer", "null_value": 1},
+            "count": {"type": "integer"},
             "at": {"type": "date", "format": DATE_FORMAT},
             "price": {"type": "double"},
             "tags": text,

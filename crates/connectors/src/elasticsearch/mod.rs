@@ -21,6 +21,7 @@ mod sink;
 #[cfg(test)]
 mod tests;
 mod verdict;
+mod version;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{Direction, Plugin};

@@ -7,8 +7,9 @@ use ottla_connect_api::data::{Data, Value, java_text};
 use serde_json::{Map, Value as Json, json};
 
 use super::document::{Style, member, plain};
-use super::generations::VERSIONS;
 use super::settings::{Documents, Id, OnNull, Routing};
+use super::version::Topic;
+use crate::unavailable;
 
 /// The longest id of a document. A longer one would make the nodes refuse the whole request.
 const MAX_ID: usize = 512;
@@ -24,9 +25,18 @@ pub(super) struct Operation {
     pub(super) lines: Vec<u8>,
     /// Whether the action changes a part of a document, so that a conflict says nothing about its own version.
     pub(super) updates: bool,
+    /// What identifies the document.
+    pub(super) id: Id,
 }
 
 impl Operation {
+    /// The ID and the document of an action that creates one.
+    pub(super) fn created(&self) -> Option<(Json, Json)> {
+        let mut lines = serde_json::Deserializer::from_slice(&self.lines).into_iter::<Json>();
+        let id = lines.next()?.ok()?.pointer("/create/_id")?.clone();
+        Some((id, lines.next()?.ok()?))
+    }
+
     /// The names in the first line. A response can name the index behind an alias instead.
     pub(super) fn action_and_index(&self) -> Option<(String, String)> {
         let line = self.lines.split(|byte| *byte == b'\n').next()?;
@@ -52,16 +62,20 @@ pub(super) fn operation(
     documents: &Documents,
     json: &JsonConverter,
     (resource, is_stream): (&str, bool),
-    generation: i64,
+    topic: Topic,
     SinkRecord { record, partition, offset }: SinkRecord,
 ) -> Result<Option<Operation>, DataError> {
+    let id = documents.id(&record.topic);
     let deletes = record.value.value == Value::Null;
     if deletes {
         match documents.on_null {
             OnNull::Ignore => return Ok(None),
-            // No document has the id of a missing key, and an id that the nodes have chosen is not known here.
-            OnNull::Delete if record.key.value == Value::Null || documents.id(&record.topic) == Id::Generated => {
-                return Ok(None);
+            // Only a key can identify an earlier document.
+            OnNull::Delete if record.key.value == Value::Null || id != Id::Key => return Ok(None),
+            OnNull::Delete if is_stream => {
+                let cause = "the record is a tombstone, but a data stream cannot delete a document; use an index, or \
+                             set behavior.on.null.values=ignore";
+                return Err(DataError::new(cause));
             }
             OnNull::Delete => {}
             OnNull::Fail => {
@@ -73,12 +87,11 @@ pub(super) fn operation(
     }
     let mut action = Map::new();
     action.insert("_index".to_owned(), json!(resource));
-    let id = documents.id(&record.topic);
     match id {
         Id::Generated => {}
         Id::Key => _ = action.insert("_id".to_owned(), json!(key(&record.key)?)),
         Id::Place => {
-            let suffix = if generation == 0 { String::new() } else { format!("+{generation}") };
+            let suffix = if topic.generation == 0 { String::new() } else { format!("+{}", topic.generation) };
             action.insert("_id".to_owned(), json!(format!("{}+{partition}+{offset}{suffix}", record.topic)));
         }
     }
@@ -86,7 +99,7 @@ pub(super) fn operation(
     // deletion with the offset as version could be refused.
     if id == Id::Key && !is_stream && !documents.updates {
         let version = match &documents.version_header {
-            None => offset.saturating_add(generation * VERSIONS),
+            None => topic.version(partition, offset),
             Some(name) => version(name, &record.headers)?,
         };
         action.insert("version".to_owned(), json!(version));
@@ -96,11 +109,17 @@ pub(super) fn operation(
         action.insert("routing".to_owned(), json!(key(&record.key)?));
     }
     if deletes {
-        return Ok(Some(Operation { lines: lines("delete", action, None), updates: false }));
+        return Ok(Some(Operation { lines: lines("delete", action, None), updates: false, id }));
     }
 
+    if id == Id::Key && !is_stream && !documents.updates {
+        unavailable::check(&record)?;
+    }
     let style = Style { ignores_schema: documents.ignores_schema(&record.topic), compact_maps: documents.compact_maps };
     let mut value = plain(style, record.value.schema.as_deref(), record.value.value)?;
+    if documents.updates && let Value::Map(members) = &mut value {
+        members.retain(|(_, value)| !unavailable::is_placeholder(value));
+    }
     add_timestamp(documents, &mut value, record.timestamp_ms)?;
     let document = json.write(&Data { schema: None, value })?.unwrap_or_default();
     if !document.starts_with(b"{") {
@@ -112,11 +131,11 @@ pub(super) fn operation(
     if documents.updates {
         action.insert("retry_on_conflict".to_owned(), json!(RETRIES_ON_CONFLICT));
         let update = [&b"{\"doc_as_upsert\":true,\"doc\":"[..], &document, b"}"].concat();
-        return Ok(Some(Operation { lines: lines("update", action, Some(&update)), updates: true }));
+        return Ok(Some(Operation { lines: lines("update", action, Some(&update)), updates: true, id }));
     }
     // Documents of a data stream never change.
     let name = if is_stream { "create" } else { "index" };
-    Ok(Some(Operation { lines: lines(name, action, Some(&document)), updates: false }))
+    Ok(Some(Operation { lines: lines(name, action, Some(&document)), updates: false, id }))
 }
 
 fn lines(name: &str, action: Map<String, Json>, document: Option<&[u8]>) -> Vec<u8> {
@@ -160,12 +179,12 @@ fn version(name: &str, headers: &[(String, Data)]) -> Result<i64, DataError> {
 }
 
 fn add_timestamp(documents: &Documents, value: &mut Value, timestamp_ms: Option<i64>) -> Result<(), DataError> {
-    let Some(timestamp) = &documents.timestamp else { return Ok(()) };
-    let given = timestamp.fields.iter().find_map(|name| member(value, name).cloned());
-    let given = match (given, timestamp.fields.is_empty()) {
+    let Some(fields) = &documents.timestamp_fields else { return Ok(()) };
+    let given = fields.iter().find_map(|name| member(value, name).cloned());
+    let given = match (given, fields.is_empty()) {
         (Some(given), _) => given,
         (None, false) => return Ok(()),
-        (None, true) if !timestamp.replaces && member(value, TIMESTAMP).is_some() => return Ok(()),
+        (None, true) if member(value, TIMESTAMP).is_some() => return Ok(()),
         (None, true) => Value::Int64(timestamp_ms.ok_or_else(|| DataError::new("the record has no timestamp"))?),
     };
     let Value::Map(entries) = value else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! The properties of both connectors, with the names and defaults of the Java connectors.
+//! The properties of both connectors, with the names of the Java connectors.
 
 use ottla_connect_api::config::ConfigType::{Boolean, Int, List, Long, Password, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
@@ -153,11 +153,14 @@ pub(super) const DROP_INVALID: ConfigKey = key(
     "Whether to skip records that cannot be converted to a document.",
 );
 
-const ON_NULL: &[&str] = &["ignore", "delete", "fail"];
-const ON_NULL_DOC: &str = "How to handle a tombstone: ignore it, delete the document with its key, or fail.";
-
-pub(super) const NULL_VALUES: ConfigKey =
-    key("behavior.on.null.values", Text, Some("fail"), OneOf(ON_NULL), Low, ON_NULL_DOC);
+pub(super) const NULL_VALUES: ConfigKey = key(
+    "behavior.on.null.values",
+    Text,
+    Some("delete"),
+    OneOf(&["ignore", "delete", "fail"]),
+    Low,
+    "How to handle a tombstone: ignore it, delete the document with its key, or fail.",
+);
 pub(super) const MALFORMED: ConfigKey = key(
     "behavior.on.malformed.documents",
     Text,
@@ -172,7 +175,7 @@ pub(super) const VERSION_HEADER: ConfigKey = key(
     Some(""),
     Any,
     Low,
-    "The header that contains the document version. By default, the version is the record's offset.",
+    "The header that contains the document version. By default, it is derived from the record's partition and offset.",
 );
 pub(super) const WRITE_METHOD: ConfigKey = key(
     "write.method",
@@ -215,7 +218,7 @@ pub(super) const STREAM_TIMESTAMPS: ConfigKey = key(
     Some(""),
     Any,
     Low,
-    "The fields to use for @timestamp. The first one present in a document is used. Defaults to the record timestamp.",
+    "The fields to use for @timestamp. The first one present in a document is used. By default, a document without @timestamp gets the record timestamp.",
 );
 pub(super) const RESOURCE_USAGE: ConfigKey = key(
     "external.resource.usage",
@@ -251,17 +254,15 @@ pub(super) const ID_STRATEGY: ConfigKey = key(
     Low,
     "How document IDs are generated with key.ignore=true.",
 );
-pub(super) const OPENSEARCH_NULL_VALUES: ConfigKey =
-    key("behavior.on.null.values", Text, Some("ignore"), OneOf(ON_NULL), Low, ON_NULL_DOC);
 const ON_REFUSAL: &[&str] = &["ignore", "warn", "report", "fail"];
 pub(super) const OPENSEARCH_MALFORMED: ConfigKey = ConfigKey { valid: OneOf(ON_REFUSAL), ..MALFORMED };
 pub(super) const CONFLICTS: ConfigKey = key(
     "behavior.on.version.conflict",
     Text,
-    Some("warn"),
+    Some("fail"),
     OneOf(ON_REFUSAL),
     Low,
-    "What happens when the nodes have a newer version of a document, for example after records are redelivered. The Java connector's default is fail.",
+    "How to handle a version conflict that is not a redelivery: discard the record, also log it, reject it as invalid, or fail the task.",
 );
 pub(super) const ROUTING: ConfigKey = key(
     "routing.type",
@@ -381,6 +382,7 @@ pub(super) const ELASTICSEARCH: &[ConfigKey] = with_ssl!["elastic.https.":
     DROP_INVALID,
     NULL_VALUES,
     MALFORMED,
+    CONFLICTS,
     VERSION_HEADER,
     WRITE_METHOD,
     GENERATED_IDS,
@@ -410,7 +412,7 @@ pub(super) const OPENSEARCH: &[ConfigKey] = with_ssl!["connection.":
     TOPIC_SCHEMA_IGNORE,
     COMPACT_MAPS,
     DROP_INVALID,
-    OPENSEARCH_NULL_VALUES,
+    NULL_VALUES,
     OPENSEARCH_MALFORMED,
     CONFLICTS,
     ROUTING,

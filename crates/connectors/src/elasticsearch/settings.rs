@@ -23,8 +23,8 @@ pub(super) struct Settings {
     pub(super) on_invalid: OnRefusal,
     /// Documents that the nodes refuse.
     pub(super) on_malformed: OnRefusal,
-    /// Documents of which the nodes have a newer version.
-    pub(super) on_conflict: OnRefusal,
+    /// Records whose version conflict is not a redelivery. `None` fails the task.
+    pub(super) on_conflict: Option<OnRefusal>,
 }
 
 /// How records are gathered for requests.
@@ -73,11 +73,12 @@ pub(super) struct Documents {
     ignores_key: Topics,
     ignores_schema: Topics,
     pub(super) compact_maps: bool,
-    /// The header with the version. By default the version is the offset.
+    /// The header with the version. By default the partition and the offset determine it.
     pub(super) version_header: Option<String>,
     pub(super) routing: Routing,
-    /// The fields that give `@timestamp`, if documents need one.
-    pub(super) timestamp: Option<Timestamp>,
+    /// If documents need `@timestamp`: the fields of which the first present one gives it. Without any, a document that
+    /// lacks it gets the record's timestamp.
+    pub(super) timestamp_fields: Option<Vec<String>>,
 }
 
 /// All topics, or some.
@@ -120,15 +121,6 @@ pub(super) enum Routing {
     Key,
     /// A JSON pointer into the document.
     Value(String),
-}
-
-/// Where `@timestamp` comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Timestamp {
-    /// The first of these fields that a document has.
-    pub(super) fields: Vec<String>,
-    /// Whether the record's timestamp replaces an `@timestamp` that the document has.
-    pub(super) replaces: bool,
 }
 
 impl Documents {
@@ -180,9 +172,6 @@ impl Settings {
             let given = names.iter().find(|key| config.is_set(key)).unwrap_or(&keys::WRITE_METHOD);
             return Some(config.invalid(given, "data streams do not support updates"));
         }
-        if target.is_stream() && documents.on_null == OnNull::Delete {
-            return Some(config.invalid(&keys::NULL_VALUES, "data streams do not support deletes"));
-        }
         if documents.updates && documents.ignores_key.all && documents.id_without_key != Id::Key {
             return Some(config.invalid(&keys::KEY_IGNORE, "updates require the record key to identify the document"));
         }
@@ -205,8 +194,8 @@ fn topics(config: &Config, all: &ConfigKey, some: &ConfigKey) -> Result<Topics, 
     Ok(Topics { all: config.boolean(all)?, some: config.list(some)?.into_iter().collect() })
 }
 
-fn on_null(config: &Config, key: &ConfigKey) -> Result<OnNull, InvalidConfig> {
-    Ok(match choice(config, key)?.as_str() {
+fn on_null(config: &Config) -> Result<OnNull, InvalidConfig> {
+    Ok(match choice(config, &keys::NULL_VALUES)?.as_str() {
         "ignore" => OnNull::Ignore,
         "delete" => OnNull::Delete,
         _ => OnNull::Fail,
@@ -219,6 +208,10 @@ fn on_refusal(config: &Config, key: &ConfigKey) -> Result<OnRefusal, InvalidConf
         "warn" => OnRefusal::Warn,
         _ => OnRefusal::Report,
     })
+}
+
+fn on_conflict(config: &Config) -> Result<Option<OnRefusal>, InvalidConfig> {
+    (choice(config, &keys::CONFLICTS)? != "fail").then(|| on_refusal(config, &keys::CONFLICTS)).transpose()
 }
 
 fn on_invalid(config: &Config) -> Result<OnRefusal, InvalidConfig> {
@@ -285,7 +278,7 @@ fn elasticsearch(config: &Config) -> Result<Settings, InvalidConfig> {
         access: Access::new(config, keys::ELASTICSEARCH_SSL, choice(config, &keys::SECURITY_PROTOCOL)? == "ssl")?,
         batches: batches(config)?,
         documents: Documents {
-            on_null: on_null(config, &keys::NULL_VALUES)?,
+            on_null: on_null(config)?,
             updates,
             id_without_key: if generates_ids { Id::Generated } else { Id::Place },
             ignores_key,
@@ -293,12 +286,12 @@ fn elasticsearch(config: &Config) -> Result<Settings, InvalidConfig> {
             compact_maps: config.boolean(&keys::COMPACT_MAPS)?,
             version_header: optional(config.string(&keys::VERSION_HEADER)?),
             routing: Routing::None,
-            timestamp: target.is_stream().then_some(Timestamp { replaces: fields.is_empty(), fields }),
+            timestamp_fields: target.is_stream().then_some(fields),
         },
         target,
         on_invalid: on_invalid(config)?,
         on_malformed,
-        on_conflict: OnRefusal::Warn,
+        on_conflict: on_conflict(config)?,
     })
 }
 
@@ -327,12 +320,12 @@ fn opensearch(config: &Config) -> Result<Settings, InvalidConfig> {
     };
     // A document with another field for its time needs no @timestamp.
     let has_timestamp = config.string(&keys::STREAM_TIMESTAMP)? == "@timestamp";
-    let timestamp = (target.is_stream() && has_timestamp).then_some(Timestamp { fields: Vec::new(), replaces: false });
+    let timestamp_fields = (target.is_stream() && has_timestamp).then(Vec::new);
     Ok(Settings {
         access: Access::new(config, keys::OPENSEARCH_SSL, true)?,
         batches: batches(config)?,
         documents: Documents {
-            on_null: on_null(config, &keys::OPENSEARCH_NULL_VALUES)?,
+            on_null: on_null(config)?,
             updates: choice(config, &keys::INDEX_WRITE_METHOD)? == "upsert",
             id_without_key: match choice(config, &keys::ID_STRATEGY)?.as_str() {
                 "none" => Id::Generated,
@@ -344,11 +337,11 @@ fn opensearch(config: &Config) -> Result<Settings, InvalidConfig> {
             compact_maps: config.boolean(&keys::COMPACT_MAPS)?,
             version_header: None,
             routing,
-            timestamp,
+            timestamp_fields,
         },
         target,
         on_invalid: on_invalid(config)?,
         on_malformed: on_refusal(config, &keys::OPENSEARCH_MALFORMED)?,
-        on_conflict: on_refusal(config, &keys::CONFLICTS)?,
+        on_conflict: on_conflict(config)?,
     })
 }

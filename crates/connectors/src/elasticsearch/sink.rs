@@ -23,7 +23,8 @@ use super::bulk::{Numbered, refuse, write};
 use super::generations::Generations;
 use super::index::Indexes;
 use super::operation::{operation, uses_offsets};
-use super::settings::{OnRefusal, Settings};
+use super::settings::Settings;
+use super::version::{Topic, first_source};
 
 /// How often the task looks at its requests while there are no records.
 const LOOK: Duration = Duration::from_secs(1);
@@ -83,19 +84,21 @@ impl ElasticsearchTask {
     }
 
     /// Adds the operation of a record to the next request.
-    async fn add(&mut self, record: SinkRecord, origin: Option<&Origin>) -> Result<(), SinkError> {
+    async fn add(&mut self, record: SinkRecord, origin: Option<(&Origin, i64)>) -> Result<(), SinkError> {
         let (settings, client) = (Arc::clone(&self.settings), Arc::clone(&self.client));
         let number = self.next;
         self.next += 1;
         let resource = self.indexes.resource(&client, &settings.target, &record.record.topic).await?;
         let mapped = self.indexes.map(&client, &settings.documents, &resource, &record.record).await?;
         let is_stream = settings.target.is_stream();
-        let generation = match origin.filter(|_| uses_offsets(&settings.documents, &record.record.topic, is_stream)) {
-            Some(origin) => self.generations.of(&client, &resource, origin).await?,
-            None => 0,
+        let topic = match origin.filter(|_| uses_offsets(&settings.documents, &record.record.topic, is_stream)) {
+            Some((origin, first_source)) => {
+                Topic { generation: self.generations.of(&client, &resource, origin).await?, first_source }
+            }
+            None => Topic::default(),
         };
         let resource = (resource.as_str(), is_stream);
-        match mapped.and_then(|()| operation(&settings.documents, &self.json, resource, generation, record)) {
+        match mapped.and_then(|()| operation(&settings.documents, &self.json, resource, topic, record)) {
             Ok(None) => {}
             Ok(Some(operation)) => {
                 if self.waiting.is_empty() {
@@ -121,9 +124,8 @@ impl ElasticsearchTask {
         let Some((first, _)) = self.waiting.first() else { return Ok(()) };
         let (first, records) = (*first, self.waiting.len());
         let batches = &self.settings.batches;
-        // Updates have no versions, so their order must stay. Requests that overtake each other also cause conflicts.
-        let is_ordered = self.settings.documents.updates || self.settings.on_conflict == OnRefusal::Report;
-        let max_in_flight = if is_ordered { 1 } else { batches.max_in_flight };
+        // Updates have no versions, so their order must stay.
+        let max_in_flight = if self.settings.documents.updates { 1 } else { batches.max_in_flight };
         let max_buffered = batches.max_buffered;
         while self.flights.len() >= max_in_flight
             || !self.flights.is_empty()
@@ -205,7 +207,7 @@ impl Sink for ElasticsearchTask {
                 (self.indexes, self.cached_since) = (Indexes::default(), Instant::now());
                 self.generations.expire();
             }
-            let origins: Vec<_> = runs.iter().flat_map(|run| std::iter::repeat_n(run, run.records)).collect();
+            let origins: Vec<_> = runs.iter().flat_map(|run| std::iter::repeat_n((run, first_source(run)), run.records)).collect();
             for (place, record) in records.into_iter().enumerate() {
                 self.add(record, origins.get(place).copied()).await?;
                 if self.is_full() {

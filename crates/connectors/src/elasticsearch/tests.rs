@@ -18,7 +18,10 @@ use serde_json::{Value as Json, json};
 use super::DocumentSink::{self, Elasticsearch, OpenSearch};
 use crate::testing::{self, batch, object, open, places, serve};
 
-const CONFLICT: &str = r#"{"errors":true,"items":[{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"[k0]: version conflict, current version [5] is higher or equal to the one provided [0]"}}}]}"#;
+const CONFLICT: &str = r#"{"errors":true,"items":[{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"[k0]: version conflict, current version [5000000000000] is higher or equal to the one provided [4000000000000]"}}}]}"#;
+const REDELIVERY: &str = r#"{"errors":true,"items":[{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"[k0]: version conflict, current version [4000000000005] is higher or equal to the one provided [4000000000000]"}}}]}"#;
+/// The version of offset 0 in partition 3.
+const FIRST: i64 = 4_000_000_000_000;
 const MALFORMED: &str = r#"{"errors":true,"items":[{"index":{"status":400,"error":{"type":"mapper_parsing_exception","reason":"failed to parse field [n] of type [integer] in document with id 'k0'","caused_by":{"type":"number_format_exception","reason":"For input string: \"x\""}}}},{"index":{"status":201}}]}"#;
 const REJECTED: &str = r#"{"errors":true,"items":[{"index":{"status":201}},{"index":{"status":429,"error":{"type":"rejected_execution_exception","reason":"the queue is full"}}}]}"#;
 const INVALID: &str = r#"{"error":{"type":"action_request_validation_exception","reason":"Validation Failed: 1: id is too long"},"status":400}"#;
@@ -126,7 +129,7 @@ fn a_document_has_the_id_of_its_key_and_the_version_of_its_offset() {
     assert_eq!(outcome.authorization.as_deref(), Some("Basic bWU6eA=="));
     let index =
         |id, version| json!({"index": {"_index": "t", "_id": id, "version": version, "version_type": "external"}});
-    assert_eq!(outcome.bulks, [[index("k0", 0), json!({"n": 0}), index("k1", 1), json!({"n": 1})]]);
+    assert_eq!(outcome.bulks, [[index("k0", FIRST), json!({"n": 0}), index("k1", FIRST + 1), json!({"n": 1})]]);
 }
 
 #[test]
@@ -148,11 +151,13 @@ fn properties_change_operations() {
     ];
     assert_eq!(lines(Elasticsearch, &[("write.method", "UPSERT")], number(1)), update);
     assert_eq!(lines(OpenSearch, &[("index.write.method", "upsert")], number(1)), update);
-    let delete = json!({"delete": {"_index": "t", "_id": "k7", "version": 7, "version_type": "external"}});
-    assert_eq!(lines(Elasticsearch, &[("behavior.on.null.values", "delete")], Data::NULL), [delete]);
-    let after_updates = [("behavior.on.null.values", "delete"), ("write.method", "upsert")];
+    let delete = json!({"delete": {"_index": "t", "_id": "k7", "version": FIRST + 7, "version_type": "external"}});
+    for sink in [Elasticsearch, OpenSearch] {
+        assert_eq!(lines(sink, &[], Data::NULL), std::slice::from_ref(&delete));
+    }
+    let after_updates = [("write.method", "upsert")];
     assert_eq!(lines(Elasticsearch, &after_updates, Data::NULL), [json!({"delete": {"_index": "t", "_id": "k7"}})]);
-    assert!(lines(OpenSearch, &[], Data::NULL).is_empty(), "OpenSearch ignores records without a value");
+    assert!(lines(OpenSearch, &[("key.ignore", "true")], Data::NULL).is_empty(), "no document has its key");
     let routed = lines(OpenSearch, &[("routing.type", "value"), ("routing.type.record.value.path", "/n")], number(1));
     assert_eq!(routed[0]["index"]["routing"], "1");
 }
@@ -164,6 +169,9 @@ fn data_streams_get_timestamps() {
     assert_eq!(outcome.prepared, ["HEAD /logs-shop-t", "PUT /_data_stream/logs-shop-t"]);
     let create = json!({"create": {"_index": "logs-shop-t", "_id": "k0"}});
     assert_eq!(outcome.bulks, [[create, json!({"n": 0, "@timestamp": 1_000})]]);
+    let records = vec![record(0, object(&[("@timestamp", Value::Int64(5))])), record(1, Data::NULL)];
+    let outcome = put(Elasticsearch, &[], &stream, records);
+    assert_eq!((&outcome.bulks[0][1], places(&outcome.errant.unwrap())), (&json!({"@timestamp": 5}), vec![1]));
 
     let outcome = put(OpenSearch, &[], &[("data.stream.enabled", "true"), ("data.stream.prefix", "shop")], numbers(1));
     let template = "/_index_template/shop-t-connector-data-stream-template";
@@ -212,12 +220,26 @@ fn refused_documents_are_named() {
         1,
         "a dead letter"
     );
+}
 
-    let linger = ("linger.ms", "60000");
-    assert_eq!(put(Elasticsearch, &[(200, CONFLICT)], &[linger], numbers(1)).errant, Ok(vec![]));
-    assert_eq!(put(OpenSearch, &[(200, CONFLICT)], &[linger], numbers(1)).errant, Ok(vec![]));
-    let strict = [linger, ("behavior.on.version.conflict", "fail")];
-    assert_eq!(put(OpenSearch, &[(200, CONFLICT)], &strict, numbers(1)).errant.unwrap().len(), 1);
+#[test]
+fn only_a_redelivery_is_discarded_after_a_conflict() {
+    for sink in [Elasticsearch, OpenSearch] {
+        let outcome = |answer, property| put(sink, &[(200, answer)], &[property], numbers(1)).errant;
+        let tolerant = ("errors.tolerance", "all");
+        assert_eq!(outcome(REDELIVERY, tolerant), Ok(vec![]));
+        assert!(!outcome(CONFLICT, tolerant).unwrap_err().is_retriable());
+        assert_eq!(outcome(CONFLICT, ("behavior.on.version.conflict", "ignore")), Ok(vec![]));
+        assert_eq!(places(&outcome(CONFLICT, ("behavior.on.version.conflict", "report")).unwrap()), [0]);
+    }
+}
+
+#[test]
+fn an_unavailable_value_replaces_no_value() {
+    let value = object(&[("n", Value::Null), ("body", testing::text(crate::unavailable::PLACEHOLDER))]);
+    let write = |properties: &[_]| put(Elasticsearch, &[], properties, vec![record(0, value.clone())]);
+    assert!(write(&[]).errant.unwrap()[0].cause.message.contains("column body"));
+    assert_eq!(write(&[("write.method", "upsert")]).bulks[0][1]["doc"], json!({"n": null}));
 }
 
 #[test]
@@ -263,7 +285,7 @@ fn records_without_a_document_are_refused_by_themselves() {
     records[1].record.key = Data::NULL;
     records[2].record.key.value = Value::String("k".repeat(513));
     records[3].record.value = Data { schema: None, value: Value::Int64(1) };
-    let outcome = put(Elasticsearch, &[], &[], records.clone());
+    let outcome = put(Elasticsearch, &[], &[("behavior.on.null.values", "fail")], records.clone());
     let causes: Vec<_> =
         outcome.errant.unwrap().into_iter().map(|errant| (errant.place, errant.cause.message)).collect();
     for (place, cause) in ["behavior.on.null.values", "no key", "513 bytes", "must be an object"].iter().enumerate() {
@@ -280,7 +302,6 @@ fn contradictions_are_found_before_the_start() {
         (Elasticsearch, vec![("connection.username", "me")], "must be set together"),
         (Elasticsearch, vec![("data.stream.type", "logs")], "require both"),
         (Elasticsearch, [&stream[..], &[("write.method", "upsert")]].concat(), "not support updates"),
-        (Elasticsearch, [&stream[..], &[("behavior.on.null.values", "delete")]].concat(), "not support deletes"),
         (Elasticsearch, vec![("write.method", "upsert"), ("key.ignore", "true")], "record key"),
         (Elasticsearch, vec![("external.resource.usage", "index")], "required"),
         (Elasticsearch, vec![("proxy.host", "p")], "not support proxies"),

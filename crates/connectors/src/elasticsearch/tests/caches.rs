@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::sink::Sink;
 
-use super::super::generations::VERSIONS;
+use super::super::version::VERSIONS;
 use super::*;
 use crate::testing::batch_with_topic_id;
 
