@@ -16,8 +16,6 @@ use parquet::errors::Result as ParquetResult;
 use parquet::file::writer::{SerializedColumnWriter, SerializedRowGroupWriter};
 use parquet::schema::types::ColumnDescPtr;
 
-use crate::warnings;
-
 /// The levels of a value take as many bytes.
 const LEVELS: usize = 4;
 
@@ -240,7 +238,7 @@ struct Divider<'c> {
 impl Divider<'_> {
     fn value(&mut self, schema: &Schema, value: &Value, is_optional: bool, mut place: Place) -> Result<(), Mismatch> {
         let value = match (value, &schema.default) {
-            (Value::Null, Some(default)) => default,
+            (Value::Null, Some(default)) if !is_optional => default,
             _ => value,
         };
         match (value, is_optional) {
@@ -257,11 +255,6 @@ impl Divider<'_> {
         match (&schema.kind, value) {
             (Type::Struct(fields), Value::Struct(values)) if fields.len() == values.len() => {
                 for (field, value) in fields.iter().zip(values) {
-                    if matches!(value, Value::Null)
-                        && field.schema.default.as_ref().is_some_and(|default| *default != Value::Null)
-                    {
-                        warnings::PARQUET_DEFAULT.report(&field.name);
-                    }
                     self.value(&field.schema, value, field.schema.is_optional, place)
                         .map_err(|error| Mismatch { cause: format!("{}: {}", field.name, error.cause), ..error })?;
                 }

@@ -8,7 +8,6 @@ pub(crate) const NULL_REPLACED: Warning = Warning {
     message: "wrote the field's default instead of null",
     remedy: "set replace.null.with.default=false on the connector",
 };
-pub(crate) const PARQUET_DEFAULT: Warning = Warning { remedy: "remove the default from the schema", ..NULL_REPLACED };
 pub(crate) const ICEBERG_FIELD: Warning = Warning {
     code: "field_dropped",
     message: "dropped a field without a column",
@@ -45,11 +44,6 @@ pub(crate) const SAMPLE_DISCARDED: Warning = Warning {
     code: "sample_discarded",
     message: "discarded a sample whose timestamp exists in its series, which is harmless after a redelivery",
     remedy: "if different samples can have the same timestamp, set the DUPLICATE_POLICY of the series",
-};
-pub(crate) const OVERWRITES_UNCHECKED: Warning = Warning {
-    code: "overwrites_not_checked",
-    message: "cannot check whether files are overwritten",
-    remedy: "allow the connector to read and list the bucket",
 };
 
 // Sources.
@@ -267,16 +261,6 @@ pub(crate) const FILE_REPLACED: Warning = Warning {
     code: "source_replaced",
     message: "the file was truncated or replaced, so new lines are skipped",
     remedy: "stop the connector, reset its offsets and resume it",
-};
-pub(crate) const FILE_UNRECOGNIZED: Warning = Warning {
-    code: "file_skipped",
-    message: "skipped files whose names do not match format.class, s3.compression.type and file.delim",
-    remedy: "correct these properties, or move the files; the worker's log has an example",
-};
-pub(crate) const FILE_REWRITTEN: Warning = Warning {
-    code: "file_skipped",
-    message: "skipped files that were replaced after they were read, or are below the start offset",
-    remedy: "give the files unused offsets in their names; the worker's log has an example",
 };
 pub(crate) const FILE_LATE: Warning = Warning {
     code: "file_out_of_order",

@@ -66,7 +66,9 @@ fn records_reach_s3_and_come_back_despite_crashes() {
             ("aws.secret.access.key", SECRET),
             ("format.class", "io.confluent.connect.s3.format.json.JsonFormat"),
         ];
-        let (sink, source) = ([&shared[..], &SINK].concat(), [&shared[..], &SOURCE].concat());
+        // This user may only write, so the sink cannot recognize its own files after a crash.
+        let overwrite = [("overwrite.unknown.files", "true")];
+        let (sink, source) = ([&shared[..], &SINK, &overwrite].concat(), [&shared[..], &SOURCE].concat());
         produce(&node, 0..295).await;
         let killed = KilledWorker::start(&node, &sink);
         eventually("two files exist", async || store.list("topics").await.len() == 2).await;
@@ -159,5 +161,11 @@ fn a_recreated_topic_with_an_equal_first_record_overwrites_nothing() {
         assert_eq!(write("old", 0..4).await, Ok(4), "a replay");
         assert!(write("new", 0..4).await.unwrap_err().cause().message.contains("refusing to overwrite"));
         assert_eq!(write("copy", 2..6).await, Ok(6), "a failover");
+
+        let write_only = Config(config(&[&own[..], &[("aws.access.key.id", "sink")]].concat()));
+        let mut task = testing::open(&ObjectSink::S3, write_only);
+        task.put(batch_with_topic_id(records(&["t"], 6..8), None)).await.unwrap();
+        let error = task.put(batch_with_topic_id(records(&["t"], 0..2), None)).await.unwrap_err();
+        assert!(error.cause().message.contains("t+0+0000000000.json, which may exist"), "{error}");
     });
 }

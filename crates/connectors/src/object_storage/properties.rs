@@ -231,6 +231,14 @@ pub(super) const REPORT_NULL: ConfigKey = key(
     Low,
     "Whether ignored tombstones are sent to the dead letter queue.",
 );
+pub(super) const OVERWRITE_UNKNOWN: ConfigKey = key(
+    "overwrite.unknown.files",
+    Boolean,
+    Some("false"),
+    Any,
+    Low,
+    "Whether a file is overwritten if it has no ottla-origin metadata, or the connector may not read it.",
+);
 pub(super) const TOMBSTONES: ConfigKey =
     key("tombstone.encoded.partition", Text, Some("tombstone"), NotEmpty, Low, "The directory for tombstones.");
 pub(super) const STORE_KEYS: ConfigKey =
@@ -392,6 +400,7 @@ macro_rules! with_common {
             TIMEZONE,
             EXTRACTOR,
             TIMESTAMP_FIELD,
+            OVERWRITE_UNKNOWN,
             NULL_VALUES,
             REPORT_NULL,
             TOMBSTONES,

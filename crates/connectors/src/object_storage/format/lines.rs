@@ -57,9 +57,20 @@ impl BytesEncoder {
     }
 }
 
+fn contains(bytes: &[u8], separator: &[u8]) -> bool {
+    separator.first().is_some_and(|first| bytes.contains(first))
+        && bytes.windows(separator.len()).any(|window| window == separator)
+}
+
 impl Encoder for BytesEncoder {
     fn stage(&mut self, data: &Data) -> Result<(), DataError> {
         match &data.value {
+            Value::Bytes(bytes) if contains(bytes, self.separator.as_bytes()) => {
+                return Err(DataError::new(
+                    "the value contains format.bytearray.separator, so it would be read as several records; choose \
+                     another separator, or use AvroFormat",
+                ));
+            }
             Value::Bytes(bytes) => self.staged = bytes.clone(),
             value => {
                 let cause = "ByteArrayFormat requires bytes, as produced by ByteArrayConverter, but the record has a value of type";

@@ -63,7 +63,7 @@ impl Format {
         Ok(match name.rsplit('.').next().unwrap_or_default() {
             "JsonFormat" => {
                 let decimals = config.string(&keys::JSON_DECIMALS)?;
-                let options = [("schemas.enable", "false"), ("decimal.format", &decimals)];
+                let options = [("schemas.enable", "false"), ("replace.null.with.default", "false"), ("decimal.format", &decimals)];
                 let options = Config(options.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
                 let converter = JsonConverter::new(&options).map_err(|error| config.invalid(class, error.message))?;
                 Self::Json { converter: Arc::new(converter), gzip: gzip()? }
@@ -77,6 +77,7 @@ impl Format {
             "AvroFormat" => {
                 let names = [keys::ENHANCED_AVRO, keys::CONNECT_META_DATA, keys::OPTIONAL_MAP_KEYS];
                 let options = names.iter().filter_map(|key| Some((key.name.to_owned(), config.get(key)?.to_owned())));
+                let options = options.chain([("ignore.default.for.nullables".to_owned(), "true".to_owned())]);
                 Self::Avro { codec: Codec::new(&config.string(&keys::AVRO_CODEC)?), options: Config(options.collect()) }
             }
             "ParquetFormat" => Self::Parquet { codec: parquet::codec(&config.string(&keys::PARQUET_CODEC)?) },

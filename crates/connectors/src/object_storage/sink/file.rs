@@ -14,7 +14,6 @@ use super::super::view::View;
 use super::overlaps::{Budget, Extent};
 use super::overwrite::{ORIGIN, Overwrites, origin};
 use super::settings::Settings;
-use crate::database::server_error;
 
 /// Why a file cannot be written.
 #[derive(Debug)]
@@ -33,9 +32,10 @@ impl From<DataError> for UploadError {
 
 impl From<Error> for UploadError {
     fn from(error: Error) -> Self {
-        let needs_operator =
+        // A bucket or a permission can be restored, so the task restarts.
+        let fails_task =
             matches!(error, Error::NotFound { .. } | Error::PermissionDenied { .. } | Error::Unauthenticated { .. });
-        Self::Store(server_error(!needs_operator, error))
+        Self::Store(if fails_task { DataError::new(error.to_string()) } else { DataError::retriable(error) })
     }
 }
 
@@ -179,6 +179,6 @@ impl Part {
             writer.abort().await;
             return Err(failure);
         }
-        Box::pin(target.overwrites.finish(&*target.store, &path, origin, first_offset, writer)).await
+        Box::pin(target.overwrites.finish(target, &path, origin, first_offset, writer)).await
     }
 }

@@ -16,8 +16,7 @@ use ottla_connect_api::data::java_text;
 use ottla_object_store::path::Path;
 use ottla_object_store::{Attribute, Error, GetOptions, ObjectStore, ObjectWriter};
 
-use super::file::UploadError;
-use crate::warnings;
+use super::file::{Target, UploadError};
 
 pub(super) const ORIGIN: Attribute = Attribute::Metadata(Cow::Borrowed("ottla-origin"));
 /// Precedes the topic ID, which is the last part of an origin.
@@ -61,6 +60,28 @@ async fn existing(store: &dyn ObjectStore, path: &Path) -> Result<Existing, Erro
     }
 }
 
+/// Why a new file must not be written, and the remedy.
+fn refusal(found: Existing, path: &Path, origin: &str, first_offset: i64, overwrites_unknown: bool) -> Option<String> {
+    const OPT_OUT: &str = "or set overwrite.unknown.files=true";
+    match found {
+        Existing::File(Some(other)) if conflicts(&other, origin, first_offset) => Some(format!(
+            "which is from another connector or topic, or begins with another record ({other} instead of {origin}): use \
+             another topics.dir"
+        )),
+        Existing::File(Some(other)) if other != origin => {
+            tracing::warn!(%path, "overwriting a file with the same first record and another topic ID, as after a failover");
+            None
+        }
+        Existing::File(None) if !overwrites_unknown => Some(format!(
+            "whose origin is unknown: delete it if it has the same records, use another topics.dir, {OPT_OUT}"
+        )),
+        Existing::Hidden if !overwrites_unknown => {
+            Some(format!("which may exist: allow the connector to read and list the bucket, {OPT_OUT}"))
+        }
+        _ => None,
+    }
+}
+
 /// Whether a store has rejected the header `If-None-Match`.
 fn is_unsupported(error: &Error) -> bool {
     let text = error.to_string();
@@ -76,51 +97,30 @@ pub(super) struct Overwrites {
 }
 
 impl Overwrites {
-    /// Completes a file, unless that would replace a file of another origin.
+    /// Completes a file, unless that would replace a file of another or of unknown origin.
     pub(super) async fn finish(
         &self,
-        store: &dyn ObjectStore,
+        target: &Target,
         path: &Path,
         origin: &str,
         first_offset: i64,
         mut writer: ObjectWriter,
     ) -> Result<(), UploadError> {
+        let store = &*target.store;
         // Reading comes first, because some stores ignore the condition of a write.
         let (mut found, mut was_rejected) = (existing(store, path).await?, false);
         if !matches!(found, Existing::File(_)) && !self.lacks_conditional_writes.load(Ordering::Relaxed) {
             match writer.try_create().await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
-                Err(Error::AlreadyExists { .. }) => {
-                    found = match existing(store, path).await? {
-                        Existing::Hidden => Existing::File(None),
-                        found => found,
-                    }
-                }
+                Err(Error::AlreadyExists { .. }) => found = existing(store, path).await?,
                 Err(error) if is_unsupported(&error) => was_rejected = true,
                 Err(error) => return Err(error.into()),
             }
         }
-        match found {
-            Existing::File(Some(other)) if conflicts(&other, origin, first_offset) => {
-                writer.abort().await;
-                return Err(UploadError::Content(DataError::new(format!(
-                    "refusing to overwrite {path}, which is from another connector or topic, or begins with another \
-                     record ({other} instead of {origin}): use another topics.dir"
-                ))));
-            }
-            Existing::File(Some(other)) if other != origin => tracing::warn!(
-                %path,
-                "overwriting a file with another topic ID; this is harmless after a failover, but loses records if the \
-                 topic was recreated"
-            ),
-            Existing::File(None) => tracing::warn!(
-                %path,
-                "overwriting a file of unknown origin; this is harmless after a restart, but loses records if the file \
-                 is from another connector or an earlier topic of this name"
-            ),
-            Existing::Hidden => warnings::OVERWRITES_UNCHECKED.report(""),
-            _ => {}
+        if let Some(cause) = refusal(found, path, origin, first_offset, target.settings.overwrites_unknown) {
+            writer.abort().await;
+            return Err(UploadError::Content(DataError::needs_operator(format!("refusing to overwrite {path}, {cause}"))));
         }
         writer.finish().await?;
         self.lacks_conditional_writes.fetch_or(was_rejected, Ordering::Relaxed);

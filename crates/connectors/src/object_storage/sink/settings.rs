@@ -26,6 +26,8 @@ pub(in super::super) struct Settings {
     pub(super) partitioner: Partitioner,
     pub(super) rotation: Rotation,
     pub(super) on_null: OnNull,
+    /// Whether a file may be overwritten without knowing its origin.
+    pub(super) overwrites_unknown: bool,
     /// The files for each part of a record.
     pub(super) views: Vec<(View, Format)>,
     pub(super) retry_backoff: Duration,
@@ -105,6 +107,7 @@ impl Settings {
             rotation: Rotation::new(config, partitioner.goes_by_time())?,
             partitioner,
             on_null: on_null(config)?,
+            overwrites_unknown: config.boolean(&keys::OVERWRITE_UNKNOWN)?,
             views,
             retry_backoff: Duration::from_millis(config.long(&keys::RETRY_BACKOFF)?.unsigned_abs()),
         })

@@ -20,6 +20,9 @@ use super::super::ObjectSink;
 use super::{ObjectTask, Settings};
 use crate::testing::{self, batch, object};
 
+/// A directory stores no metadata, so the origin of its files is unknown.
+const OVERWRITE: (&str, &str) = ("overwrite.unknown.files", "true");
+
 fn config(properties: &[(&str, &str)]) -> Config {
     let basic = [
         ("s3.bucket.name", "b"),
@@ -134,6 +137,19 @@ fn records_are_read_again_after_the_store_has_failed() {
         assert_eq!((rewind, task.offsets()), (Offsets::new(), Some([(id, 2), (other, 9)].into())));
         assert_eq!(names(root), ["topics/t/partition=0/t+0+0000000000.json"]);
     });
+}
+
+#[test]
+fn a_file_of_unknown_origin_is_kept() {
+    let directory = tempfile::tempdir().unwrap();
+    let (root, name) = (directory.path(), "topics/t/partition=0/t+0+0000000000.json");
+    fs::create_dir_all(root.join("topics/t/partition=0")).unwrap();
+    fs::write_atomically(root.join(name), "other").unwrap();
+    let error = put(root, &[], numbers(0..2)).0.unwrap_err();
+    assert!(!error.is_retriable() && error.cause().message.contains(name), "{error}");
+    assert_eq!(files(root)[name], b"other");
+    put(root, &[OVERWRITE], numbers(0..2)).0.unwrap();
+    assert_eq!(files(root)[name], b"{\"n\":0}\n{\"n\":1}\n");
 }
 
 #[test]
@@ -317,6 +333,7 @@ fn records_that_fit_no_file_are_refused() {
     for (properties, value, cause) in [
         (&by_field[..], number(1), "no field n.x"),
         (&bytes[..], number(1), "ByteArrayConverter"),
+        (&bytes[..], Data { schema: None, value: Value::Bytes("a\nb".into()) }, "format.bytearray.separator"),
         (&[("format.class", "ParquetFormat")][..], number(1), "a schema"),
         (&[][..], Data::NULL, "behavior.on.null.values"),
     ] {
@@ -355,7 +372,7 @@ fn contradictions_are_found_before_the_start() {
 fn sinks_with_different_file_boundaries_detect_each_other() {
     let directory = tempfile::tempdir().unwrap();
     Runtime::new(2).unwrap().block_on(async {
-        let [mut first, mut replay, mut second] = [(); 3].map(|()| task(directory.path(), &[]));
+        let [mut first, mut replay, mut second] = [(); 3].map(|()| task(directory.path(), &[OVERWRITE]));
         let write = async |task: &mut ObjectTask, offsets| {
             task.put(batch(numbers(offsets))).await.unwrap();
             task.partitions[&("t".to_owned(), 0)].overlaps.found.as_ref()?.filename().map(str::to_owned)
@@ -384,7 +401,7 @@ fn interleaved_files_of_many_directories_are_complete_and_do_not_overlap() {
 fn overlap_checks_continue_after_a_truncated_listing() {
     let directory = tempfile::tempdir().unwrap();
     Runtime::new(2).unwrap().block_on(async {
-        let [mut first, mut second] = [(); 2].map(|()| task(directory.path(), &[]));
+        let [mut first, mut second] = [(); 2].map(|()| task(directory.path(), &[OVERWRITE]));
         first.put(batch(numbers(0..40))).await.unwrap();
         assert_eq!(files(directory.path()).len(), 20);
         // More files follow the first one than a listing holds.

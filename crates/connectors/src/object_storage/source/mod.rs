@@ -28,7 +28,6 @@ use ottla_object_store::path::Path;
 use ottla_object_store::{ObjectStore, open};
 
 use crate::renamed::{self, Renamed, Stored};
-use crate::warnings;
 use progress::{LOCATION, PageIndex, Progress, page_index};
 use reader::FileReader;
 pub(super) use settings::Settings;
@@ -55,35 +54,13 @@ pub(super) struct ObjectSourceTask {
     look_at: Instant,
     /// The latest modification time in earlier listings, in milliseconds of the store's clock.
     newest_ms: Option<i64>,
+    /// The sizes of the newest files in the last listing. A sink that rewrites a file after a crash keeps its size.
+    sizes: BTreeMap<Path, u64>,
     health: Health,
 }
 
-/// New files of a listing that the task does not read: one example for each cause.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Skipped {
-    unrecognized: Option<String>,
-    replaced: Option<String>,
-    unrecognized_count: u64,
-    replaced_count: u64,
-}
-
-impl Skipped {
-    fn warn(self) {
-        if let Some(example) = self.unrecognized {
-            tracing::warn!(
-                example,
-                "skipped files whose names do not match format.class, s3.compression.type and file.delim"
-            );
-            warnings::FILE_UNRECOGNIZED.report_many("unrecognized", self.unrecognized_count);
-        }
-        if let Some(example) = self.replaced {
-            tracing::warn!(
-                example,
-                "skipped files that were replaced after they were read, or are below the start offset"
-            );
-            warnings::FILE_REWRITTEN.report_many("replaced", self.replaced_count);
-        }
-    }
+fn unexpected(path: &Path, cause_and_remedy: &str) -> DataError {
+    DataError::needs_operator(format!("{path} {cause_and_remedy}, or set skip.unexpected.files=true"))
 }
 
 impl ObjectSourceTask {
@@ -99,6 +76,7 @@ impl ObjectSourceTask {
             reader: None,
             look_at: Instant::now(),
             newest_ms: None,
+            sizes: BTreeMap::new(),
             health: Health::default(),
         })
     }
@@ -153,10 +131,10 @@ impl ObjectSourceTask {
     }
 
     /// Finds files that are not read yet.
-    async fn look(&mut self) -> Result<Skipped, DataError> {
+    async fn look(&mut self) -> Result<(), DataError> {
         self.load().await?;
         let expires = self.settings.offsets_retention.is_some();
-        let (mut skipped, mut newest_ms) = (Skipped::default(), self.newest_ms);
+        let (mut newest, mut newest_ms) = (BTreeSet::new(), self.newest_ms);
         // The worker can drop this future, and a partial listing may lack an interrupted file.
         let mut files = BTreeSet::new();
         let extension = self.settings.format.extension();
@@ -171,17 +149,21 @@ impl ObjectSourceTask {
             let modified_ms = Some(found.last_modified.timestamp_millis());
             newest_ms = newest_ms.max(modified_ms);
             // Empty objects include the markers of directories.
-            let is_new = modified_ms > self.newest_ms && found.size > 0;
+            let is_checked = found.size > 0 && !self.settings.skips_unexpected;
             let Settings { topics_dir, file_delim, .. } = &self.settings;
             let file = StoredFile::parse(found.location.clone(), found.size, topics_dir, file_delim, &extension);
-            if is_new && file.is_none() {
-                skipped.unrecognized = Some(found.location.to_string());
-                skipped.unrecognized_count += 1;
+            if is_checked && file.is_none() {
+                let cause = "does not have the name of a file with values: correct format.class, s3.compression.type or \
+                             file.delim, move the file";
+                return Err(unexpected(&found.location, cause));
             }
             if expires && file.is_none() {
                 self.mark_unrecognized(&found.location);
             }
             let Some(file) = file.filter(|file| self.settings.has(file.partition)) else { continue };
+            let has_changed = self.newest_ms.is_some()
+                && modified_ms > self.newest_ms
+                && self.sizes.get(&file.path) != Some(&file.size);
             let progress = self.progress(file.place()).await?;
             if expires {
                 progress.mark_listed(file.offset);
@@ -191,17 +173,23 @@ impl ObjectSourceTask {
                     progress.interrupted = Some(Box::new(file.clone()));
                 }
                 files.insert(file);
-            } else if is_new && self.newest_ms.is_some() {
-                skipped.replaced = Some(found.location.to_string());
-                skipped.replaced_count += 1;
+            } else if is_checked && has_changed {
+                let cause = "has changed after it was read, or is below the start offset: copy its unread records to a \
+                             file with an unused offset in its name and restart the task";
+                return Err(unexpected(&found.location, cause));
+            }
+            newest.insert((modified_ms, found.location, found.size));
+            if newest.len() > MAX_FILES {
+                newest.pop_first();
             }
             if files.len() > MAX_FILES {
                 files.pop_last();
             }
         }
         (self.files, self.newest_ms) = (files, newest_ms);
+        self.sizes = newest.into_iter().map(|(_, path, size)| (path, size)).collect();
         self.health.working();
-        Ok(skipped)
+        Ok(())
     }
 
     /// Opens the next file, if there is one. Returns a record that only stores progress, if that is needed.
@@ -261,7 +249,7 @@ impl SourceTask for ObjectSourceTask {
                 }
                 if self.files.is_empty() {
                     time::sleep_until(self.look_at).await;
-                    self.look().await?.warn();
+                    self.look().await?;
                     // A full list may have omitted files, so the next listing does not wait.
                     if self.files.len() < MAX_FILES {
                         self.look_at = Instant::now() + self.settings.poll_interval;

@@ -1,8 +1,8 @@
 //! The properties of the source, with the names of Confluent's connector and of the sink.
 
-use ottla_connect_api::config::ConfigType::{Int, Long};
+use ottla_connect_api::config::ConfigType::{Boolean, Int, Long};
 use ottla_connect_api::config::Importance::Medium;
-use ottla_connect_api::config::Valid::{AtLeast, Between};
+use ottla_connect_api::config::Valid::{Any, AtLeast, Between};
 use ottla_connect_api::config::{ConfigKey, key};
 
 use super::super::properties as sink;
@@ -25,6 +25,14 @@ pub(super) const OFFSETS_RETENTION: ConfigKey = key(
     Medium,
     "How long the offsets of deleted files are kept, or -1 for no limit. A file that is restored later can be read again.",
 );
+pub(super) const SKIP_UNEXPECTED: ConfigKey = key(
+    "skip.unexpected.files",
+    Boolean,
+    Some("false"),
+    Any,
+    Medium,
+    "Whether to skip a file whose name does not match the format, or that changes after it was read, instead of failing.",
+);
 
 /// All properties.
 pub(in super::super) const ALL: &[ConfigKey] = &[
@@ -46,4 +54,5 @@ pub(in super::super) const ALL: &[ConfigKey] = &[
     BATCH_SIZE,
     POLL_INTERVAL,
     OFFSETS_RETENTION,
+    SKIP_UNEXPECTED,
 ];

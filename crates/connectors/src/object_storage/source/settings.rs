@@ -8,7 +8,7 @@ use ottla_object_store::ObjectStoreConfig;
 use super::super::format::Format;
 use super::super::properties as sink;
 use super::super::store::s3;
-use super::properties::{BATCH_SIZE, OFFSETS_RETENTION, POLL_INTERVAL};
+use super::properties::{BATCH_SIZE, OFFSETS_RETENTION, POLL_INTERVAL, SKIP_UNEXPECTED};
 
 /// The properties that the connector gives its tasks: the number of a task, and how many there are.
 pub(super) const INDEX: &str = "task.index";
@@ -26,6 +26,7 @@ pub(in super::super) struct Settings {
     pub(super) batch_size: usize,
     pub(super) poll_interval: Duration,
     pub(super) offsets_retention: Option<Duration>,
+    pub(super) skips_unexpected: bool,
     index: u64,
     count: u64,
 }
@@ -43,6 +44,7 @@ impl Settings {
             batch_size: usize::try_from(config.int(&BATCH_SIZE)?).unwrap_or(1),
             poll_interval: Duration::from_millis(config.long(&POLL_INTERVAL)?.unsigned_abs()),
             offsets_retention: u64::try_from(config.long(&OFFSETS_RETENTION)?).ok().map(Duration::from_millis),
+            skips_unexpected: config.boolean(&SKIP_UNEXPECTED)?,
             index: number(INDEX, 0),
             count: number(COUNT, 1),
         })

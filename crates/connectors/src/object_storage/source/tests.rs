@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::super::ObjectSource;
 use super::super::sink::tests::{record, row, row_schema, task};
 use super::progress::{MAX_TOMBSTONES, PAGE_FILES};
-use super::{MAX_FILES, ObjectSourceTask, Settings, Skipped};
+use super::{MAX_FILES, ObjectSourceTask, Settings};
 use crate::testing::{batch, config};
 
 /// The offsets that a worker has stored.
@@ -147,31 +147,47 @@ fn damaged_files_are_errors() {
 }
 
 #[test]
-fn skipped_files_are_reported_once() {
-    let directory = tempfile::tempdir().unwrap();
-    let root = directory.path();
-    let write = |name: &str| ottla_env::fs::write_atomically(root.join(name), "{}\n").unwrap();
-    let (replaced, unrecognized) = ("topics/y/y+0+10.json", "topics/y/export.json");
-    Runtime::new(2).unwrap().block_on(async {
-        ottla_env::fs::create_dir_all(root.join("topics/y")).unwrap();
-        write("topics/y/y+0+10.json");
-        let mut task = source(root, &[("format.class", "JsonFormat")], Arc::default());
-        read(&mut task, 1).await;
-        assert_eq!(task.read().await.unwrap(), []);
-        // The file system may give all files the same time.
-        task.newest_ms = task.newest_ms.map(|ms| ms - 1);
-        write(replaced);
-        write(unrecognized);
-        let skipped = task.look().await.unwrap();
-        assert_eq!(
-            (skipped.replaced.as_deref(), skipped.unrecognized.as_deref()),
-            (Some(replaced), Some(unrecognized))
-        );
-        let reported = ottla_env::diagnostic::Diagnostics::default();
-        reported.sync_scope(|| skipped.warn());
-        assert_eq!(reported.count("file_skipped"), 2);
-        assert_eq!(task.look().await.unwrap(), Skipped::default());
-    });
+fn a_file_that_would_be_skipped_fails_the_task() {
+    for (name, text, is_expected) in [("y+0+10.json", "{}\n", true), ("y+0+10.json", "1\n2\n", false), ("a.json", "1", false)] {
+        for skips in ["false", "true"] {
+            let directory = tempfile::tempdir().unwrap();
+            let files = directory.path().join("topics/y");
+            ottla_env::fs::create_dir_all(&files).unwrap();
+            ottla_env::fs::write_atomically(files.join("y+0+10.json"), "{}\n").unwrap();
+            Runtime::new(2).unwrap().block_on(async {
+                let properties = [("format.class", "JsonFormat"), ("skip.unexpected.files", skips)];
+                let mut task = source(directory.path(), &properties, Arc::default());
+                read(&mut task, 1).await;
+                assert_eq!(task.read().await.unwrap(), []);
+                // The file system may give all files the same time.
+                task.newest_ms = task.newest_ms.map(|ms| ms - 1);
+                ottla_env::fs::write_atomically(files.join(name), text).unwrap();
+                let stop = task.look().await.err().map(|error| error.message.contains(name) && !error.allows_restart());
+                assert_eq!(stop, (!is_expected && skips == "false").then_some(true), "{name} {text}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_null_is_not_replaced_with_its_default() {
+    use ottla_connect_api::data::{Data, Schema, Type, Value};
+
+    use crate::testing::{field, object};
+    let optional = Schema { default: Some(Value::Int32(7)), ..Schema::new(Type::Int32).optional() };
+    let schema = Some(Arc::new(Schema::new(Type::Struct(vec![field("n", optional)])).named("Row")));
+    let row = Value::Struct(vec![Value::Null]);
+    for (format, expected) in
+        [("JsonFormat", &object(&[("n", Value::Null)]).value), ("AvroFormat", &row), ("ParquetFormat", &row)]
+    {
+        let directory = tempfile::tempdir().unwrap();
+        Runtime::new(2).unwrap().block_on(async {
+            let mut sink = task(directory.path(), &[("format.class", format), ("flush.size", "1")]);
+            sink.put(batch([record(0, 0, Data { schema: schema.clone(), value: row.clone() })])).await.unwrap();
+            let records = read(&mut source(directory.path(), &[("format.class", format)], Arc::default()), 1).await;
+            assert_eq!(&records[0].record.value.value, expected, "{format}");
+        });
+    }
 }
 
 #[test]

@@ -117,8 +117,7 @@ impl Decoder for ParquetDecoder {
 
     fn next(&mut self) -> Result<Next, DataError> {
         let Some(row) = task::blocking_here(|| self.rows.next()) else { return Ok(Next::End) };
-        let value = group(&self.schema, &row.map_err(failed)?);
-        let value = value.ok_or_else(|| DataError::new("a row does not match the schema of its file"))?;
+        let value = group(&self.schema, &row.map_err(failed)?)?;
         Ok(Next::Record(Data { schema: Some(Arc::clone(&self.schema)), value }))
     }
 }
@@ -179,35 +178,39 @@ fn column(field: &Parquet) -> Schema {
     Schema::new(kind)
 }
 
-/// The struct of a row. `None` if it does not fit.
-fn group(schema: &Schema, row: &Row) -> Option<Value> {
+/// The struct of a row.
+fn group(schema: &Schema, row: &Row) -> Result<Value, DataError> {
     let values = schema.fields().iter().zip(row.get_column_iter());
-    let values = values.map(|(field, (_, value))| self::value(&field.schema, value));
-    Some(Value::Struct(values.collect::<Option<_>>()?))
+    let values = values.map(|(field, (name, value))| self::value(&field.schema, value).map_err(|error| error.context(name)));
+    values.collect::<Result<_, _>>().map(Value::Struct)
 }
 
-fn value(schema: &Schema, field: &Field) -> Option<Value> {
-    Some(match (&schema.kind, field) {
+fn value(schema: &Schema, field: &Field) -> Result<Value, DataError> {
+    Ok(match (&schema.kind, field) {
         (_, Field::Null) => Value::Null,
         (Type::Struct(_), Field::Group(row)) => group(schema, row)?,
         (Type::Array(items), Field::ListInternal(list)) => {
-            Value::Array(list.elements().iter().map(|element| value(items, element)).collect::<Option<_>>()?)
+            Value::Array(list.elements().iter().map(|element| value(items, element)).collect::<Result<_, DataError>>()?)
         }
         (Type::Map(keys, values), Field::MapInternal(map)) => {
-            let entries = map.entries().iter().map(|(key, entry)| Some((value(keys, key)?, value(values, entry)?)));
-            Value::Map(entries.collect::<Option<_>>()?)
+            let entries = map.entries().iter().map(|(key, entry)| Ok((value(keys, key)?, value(values, entry)?)));
+            Value::Map(entries.collect::<Result<_, DataError>>()?)
         }
         (_, Field::Bool(value)) => Value::Boolean(*value),
         (_, Field::Byte(number)) => Value::Int8(*number),
         (_, Field::Short(number)) => Value::Int16(*number),
         (_, Field::Int(number) | Field::Date(number) | Field::TimeMillis(number)) => Value::Int32(*number),
         (_, Field::Long(number) | Field::TimestampMillis(number)) => Value::Int64(*number),
-        (_, Field::TimestampMicros(number)) => Value::Int64(number.div_euclid(1_000)),
+        (_, Field::TimestampMicros(number)) if number % 1_000 == 0 => Value::Int64(number / 1_000),
+        (_, Field::TimestampMicros(_)) => {
+            let cause = "a Connect timestamp cannot hold microseconds; rewrite the column as an integer or a string";
+            return Err(DataError::needs_operator(cause));
+        }
         (_, Field::Float(number)) => Value::Float32(*number),
         (_, Field::Double(number)) => Value::Float64(*number),
         (_, Field::Str(text)) => Value::String(text.clone()),
         (_, Field::Bytes(bytes)) => Value::Bytes(bytes.data().to_vec().into()),
         (_, Field::Decimal(number)) => Value::Bytes(number.data().to_vec().into()),
-        _ => return None,
+        _ => return Err(DataError::new("a value does not match the schema of its file")),
     })
 }
