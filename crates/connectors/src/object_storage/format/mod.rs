@@ -63,7 +63,11 @@ impl Format {
         Ok(match name.rsplit('.').next().unwrap_or_default() {
             "JsonFormat" => {
                 let decimals = config.string(&keys::JSON_DECIMALS)?;
-                let options = [("schemas.enable", "false"), ("replace.null.with.default", "false"), ("decimal.format", &decimals)];
+                let options = [
+                    ("schemas.enable", "false"),
+                    ("replace.null.with.default", "false"),
+                    ("decimal.format", &decimals),
+                ];
                 let options = Config(options.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
                 let converter = JsonConverter::new(&options).map_err(|error| config.invalid(class, error.message))?;
                 Self::Json { converter: Arc::new(converter), gzip: gzip()? }

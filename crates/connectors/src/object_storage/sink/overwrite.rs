@@ -120,7 +120,9 @@ impl Overwrites {
         }
         if let Some(cause) = refusal(found, path, origin, first_offset, target.settings.overwrites_unknown) {
             writer.abort().await;
-            return Err(UploadError::Content(DataError::needs_operator(format!("refusing to overwrite {path}, {cause}"))));
+            return Err(UploadError::Content(DataError::needs_operator(format!(
+                "refusing to overwrite {path}, {cause}"
+            ))));
         }
         writer.finish().await?;
         self.lacks_conditional_writes.fetch_or(was_rejected, Ordering::Relaxed);

@@ -56,6 +56,8 @@ pub(super) struct ObjectSourceTask {
     newest_ms: Option<i64>,
     /// The sizes of the newest files in the last listing. A sink that rewrites a file after a crash keeps its size.
     sizes: BTreeMap<Path, u64>,
+    /// Whether the last poll has failed on a file that a restart would skip, or fail on again.
+    needs_user: bool,
     health: Health,
 }
 
@@ -77,6 +79,7 @@ impl ObjectSourceTask {
             look_at: Instant::now(),
             newest_ms: None,
             sizes: BTreeMap::new(),
+            needs_user: false,
             health: Health::default(),
         })
     }
@@ -207,6 +210,31 @@ impl ObjectSourceTask {
         Ok(page)
     }
 
+    /// Waits for the next records.
+    async fn next(&mut self) -> Result<Vec<SourceRecord>, DataError> {
+        loop {
+            let records = self.read().await?;
+            if !records.is_empty() {
+                return Ok(records);
+            }
+            if self.files.is_empty() {
+                time::sleep_until(self.look_at).await;
+                self.look().await?;
+                // A full list may have omitted files, so the next listing does not wait.
+                if self.files.len() < MAX_FILES {
+                    self.look_at = Instant::now() + self.settings.poll_interval;
+                }
+                let tombstones = self.expire(Instant::now());
+                if !tombstones.is_empty() {
+                    return Ok(tombstones);
+                }
+            }
+            if let Some(page) = self.open_next().await? {
+                return Ok(vec![page]);
+            }
+        }
+    }
+
     /// The records of the current file, or none at its end.
     async fn read(&mut self) -> Result<Vec<SourceRecord>, DataError> {
         let Some(reader) = &mut self.reader else { return Ok(Vec::new()) };
@@ -242,27 +270,13 @@ impl SourceTask for ObjectSourceTask {
 
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         Box::pin(async move {
-            loop {
-                let records = self.read().await?;
-                if !records.is_empty() {
-                    return Ok(records);
-                }
-                if self.files.is_empty() {
-                    time::sleep_until(self.look_at).await;
-                    self.look().await?;
-                    // A full list may have omitted files, so the next listing does not wait.
-                    if self.files.len() < MAX_FILES {
-                        self.look_at = Instant::now() + self.settings.poll_interval;
-                    }
-                    let tombstones = self.expire(Instant::now());
-                    if !tombstones.is_empty() {
-                        return Ok(tombstones);
-                    }
-                }
-                if let Some(page) = self.open_next().await? {
-                    return Ok(vec![page]);
-                }
-            }
+            let records = self.next().await;
+            self.needs_user = records.as_ref().is_err_and(|error| !error.allows_restart());
+            records
         })
+    }
+
+    fn needs_user(&self) -> bool {
+        self.needs_user
     }
 }

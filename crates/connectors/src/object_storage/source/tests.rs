@@ -148,7 +148,9 @@ fn damaged_files_are_errors() {
 
 #[test]
 fn a_file_that_would_be_skipped_fails_the_task() {
-    for (name, text, is_expected) in [("y+0+10.json", "{}\n", true), ("y+0+10.json", "1\n2\n", false), ("a.json", "1", false)] {
+    for (name, text, is_expected) in
+        [("y+0+10.json", "{}\n", true), ("y+0+10.json", "1\n2\n", false), ("a.json", "1", false)]
+    {
         for skips in ["false", "true"] {
             let directory = tempfile::tempdir().unwrap();
             let files = directory.path().join("topics/y");
@@ -162,8 +164,11 @@ fn a_file_that_would_be_skipped_fails_the_task() {
                 // The file system may give all files the same time.
                 task.newest_ms = task.newest_ms.map(|ms| ms - 1);
                 ottla_env::fs::write_atomically(files.join(name), text).unwrap();
-                let stop = task.look().await.err().map(|error| error.message.contains(name) && !error.allows_restart());
-                assert_eq!(stop, (!is_expected && skips == "false").then_some(true), "{name} {text}");
+                if is_expected || skips == "true" {
+                    assert_eq!(task.look().await, Ok(()));
+                } else {
+                    assert!(task.poll().await.unwrap_err().message.contains(name) && task.needs_user());
+                }
             });
         }
     }
@@ -318,7 +323,8 @@ fn an_offset_expires_only_after_its_file_was_missing_for_the_whole_retention() {
     Runtime::new(2).unwrap().block_on(async {
         let path = write_file(root, 0, 5);
         let stored = Stored::of(&drain(&mut source(root, &[json], Arc::default())).await);
-        let other_format = [("format.class", "AvroFormat"), ("s3.offsets.retention.ms", "0")];
+        let other_format =
+            [("format.class", "AvroFormat"), ("s3.offsets.retention.ms", "0"), ("skip.unexpected.files", "true")];
         assert_eq!(drain(&mut source(root, &other_format, Arc::clone(&stored))).await, []);
         let mut task = source(root, &[json, ("s3.offsets.retention.ms", "10000")], Arc::clone(&stored));
         let began = time::Instant::now();

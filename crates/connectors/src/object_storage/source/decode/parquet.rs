@@ -181,7 +181,8 @@ fn column(field: &Parquet) -> Schema {
 /// The struct of a row.
 fn group(schema: &Schema, row: &Row) -> Result<Value, DataError> {
     let values = schema.fields().iter().zip(row.get_column_iter());
-    let values = values.map(|(field, (name, value))| self::value(&field.schema, value).map_err(|error| error.context(name)));
+    let values =
+        values.map(|(field, (name, value))| self::value(&field.schema, value).map_err(|error| error.context(name)));
     values.collect::<Result<_, _>>().map(Value::Struct)
 }
 
