@@ -11,8 +11,10 @@ use super::format::spec::Spec;
 use super::format::types::{Field, Type};
 use super::settings::Settings;
 
-/// Finds the table of a record, or makes it with the columns of the record. `None` if there is no table, and
-/// records without one are left out.
+pub(super) const NO_TABLE: &str = "the table does not exist; iceberg.tables.auto-create-enabled=true creates it";
+
+/// Finds the table of a record, or makes it with the columns of the record. `None` if the record names a table
+/// that is missing.
 pub(super) async fn open(
     catalog: &mut Catalog,
     settings: &Settings,
@@ -36,11 +38,8 @@ pub(super) async fn open(
                 created => Ok(Some(created?)),
             }
         }
-        (Err(CatalogError::Missing), None) if settings.routes.skips_missing() => Ok(None),
-        (Err(CatalogError::Missing), None) => {
-            let cause = "the table does not exist; iceberg.tables.auto-create-enabled=true creates it";
-            Err(DataError::new(cause).into())
-        }
+        (Err(CatalogError::Missing), None) if settings.routes.is_dynamic() => Ok(None),
+        (Err(CatalogError::Missing), None) => Err(DataError::new(NO_TABLE).into()),
         (Err(error), _) => Err(error.into()),
     }
 }

@@ -92,7 +92,7 @@ impl Routes {
         }
     }
 
-    /// The tables of a record. Records without the field go to none.
+    /// The tables of a record. Expressions also select records, so they can leave it without a table.
     pub(super) fn tables(&self, data: &Data) -> Result<Vec<TableName>, DataError> {
         Ok(match self {
             Self::All(tables) => tables.clone(),
@@ -104,13 +104,23 @@ impl Routes {
             }
             // As in Java, in small letters.
             Self::Named { field } => {
-                text(data, field).and_then(|text| TableName::parse(&text.to_lowercase())).into_iter().collect()
+                let name = text(data, field).and_then(|text| TableName::parse(&text.to_lowercase()));
+                vec![name.ok_or_else(|| DataError::new(format!("field {field} does not contain the name of a table")))?]
             }
         })
     }
 
-    /// Whether missing tables are left out.
-    pub(super) fn skips_missing(&self) -> bool {
+    /// The tables that the properties name.
+    pub(super) fn listed(&self) -> Vec<TableName> {
+        match self {
+            Self::All(tables) => tables.clone(),
+            Self::Matching { tables, .. } => tables.iter().map(|(table, _)| table.clone()).collect(),
+            Self::Named { .. } => Vec::new(),
+        }
+    }
+
+    /// Whether records name their tables, so that a missing table is an error of its record.
+    pub(super) fn is_dynamic(&self) -> bool {
         matches!(self, Self::Named { .. })
     }
 }

@@ -9,13 +9,13 @@ use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError,
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 
-use super::catalog::{Catalog, TableName};
+use super::catalog::{Catalog, CatalogError, TableName};
 use super::error::TableError;
 use super::offsets::Reading;
-use super::open::open;
+use super::open::{NO_TABLE, open};
 use super::settings::Settings;
 use super::table_sink::TableSink;
-use crate::{retry, warnings};
+use crate::{retry, unavailable};
 
 /// How often the task looks whether a commit is due.
 const LOOK: Duration = Duration::from_secs(1);
@@ -25,6 +25,8 @@ const PAUSE: Duration = if cfg!(test) { Duration::from_millis(5) } else { Durati
 const MISSING: Duration = if cfg!(test) { Duration::ZERO } else { Duration::from_secs(1) };
 /// The most memory that rows of open files take.
 const MAX_MEMORY: usize = if cfg!(test) { 1 << 20 } else { 256 << 20 };
+const NO_DELETES: &str = "the record is a tombstone and the table has identifier fields, but the connector cannot delete \
+    rows; write change events to a table without identifier fields, or drop tombstones with the Filter transformation";
 
 /// How far a partition is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,23 +89,42 @@ impl IcebergTask {
         }
         match self.tables.get_mut(name) {
             Some(Some(sink)) => Box::pin(sink.write(&mut self.catalog, &self.settings, record, reading)).await,
-            _ => {
-                warnings::TABLE_MISSING.report(&name.to_string());
-                Ok(())
+            _ => Err(TableError::invalid_record(DataError::new(NO_TABLE))),
+        }
+    }
+
+    /// A table with identifier fields that a tombstone can concern. A tombstone has no field to route it by.
+    async fn keyed_table(&mut self) -> Result<Option<TableName>, TableError> {
+        for name in self.settings.routes.listed() {
+            if self.tables.contains_key(&name) {
+                continue;
+            }
+            match Box::pin(self.catalog.load(&name)).await {
+                Ok(table) => {
+                    let sink = TableSink::new(&self.settings, name.clone(), table).map_err(|error| error.of(&name))?;
+                    self.tables.insert(name, Some(Box::new(sink)));
+                }
+                Err(CatalogError::Missing) => {}
+                Err(error) => return Err(TableError::from(error).of(&name)),
             }
         }
+        Ok(self.tables.values().flatten().find(|sink| sink.has_identifiers()).map(|sink| sink.name.clone()))
     }
 
     /// Writes a record into all of its tables. Returns the cause if one refuses it.
     async fn distribute(&mut self, record: &SinkRecord, reading: Reading<'_>) -> Result<Option<DataError>, DataError> {
         let mut refused = None;
         if record.record.value.value == Value::Null {
-            return Ok(None);
+            return match self.keyed_table().await {
+                Ok(table) => Ok(table.map(|table| DataError::new(NO_DELETES).context(table))),
+                Err(failure) => self.recover(failure).await.map(|()| None),
+            };
         }
-        let names = match self.settings.routes.tables(&record.record.value) {
-            Ok(names) => names,
-            Err(cause) => return Ok(Some(cause)),
-        };
+        let names =
+            match unavailable::check(&record.record).and_then(|()| self.settings.routes.tables(&record.record.value)) {
+                Ok(names) => names,
+                Err(cause) => return Ok(Some(cause)),
+            };
         for name in names {
             match self.write(&name, record, reading).await.map_err(|failure| failure.of(&name)) {
                 Ok(()) => {}
@@ -147,7 +168,8 @@ impl IcebergTask {
     async fn recover(&mut self, failure: TableError) -> Result<(), DataError> {
         let (cause, pause) = match failure {
             TableError::Failed(error) if !error.is_retriable() => {
-                return Err(retry::obey_retry_after(&self.health, error).await);
+                // A table or a permission can be restored, so the task restarts.
+                return Err(DataError::new(retry::obey_retry_after(&self.health, error).await.message));
             }
             TableError::Failed(error) | TableError::RowsLost(error) => {
                 let error = retry::obey_retry_after(&self.health, error).await;

@@ -68,7 +68,7 @@ pub(super) struct TableSink {
 
 fn converter(settings: &Settings, name: &TableName, table: &Table) -> Result<Converter, TableError> {
     let evolves = settings.evolves.then_some(settings.forces_optional);
-    Ok(Converter::new(name.to_string(), &table.metadata, settings.ignores_case, evolves, settings.conversions.clone())?)
+    Ok(Converter::new(name.to_string(), &table.metadata, settings.ignores_case, evolves, settings.rules.clone())?)
 }
 
 /// Whether the table has a record below its offset `known`. Fails rather than guess.
@@ -109,6 +109,11 @@ impl TableSink {
             next: Offsets::new(),
             pending: None,
         })
+    }
+
+    /// Whether the table has identifier fields, and so is meant to have the current row of each key.
+    pub(super) fn has_identifiers(&self) -> bool {
+        !self.schema.identifiers.is_empty()
     }
 
     /// Whether there are records that the table does not have.
@@ -239,16 +244,13 @@ impl TableSink {
         loop {
             let converted = self.converter.convert(data);
             // Another writer may have added or replaced the column.
-            if !self.is_current && (converted.is_err() || self.converter.has_unmatched()) {
+            if !self.is_current && !matches!(converted, Ok(Converted::Row(_))) {
                 let table = catalog.load(&self.name).await?;
                 self.adopt(settings, table).await?;
                 continue;
             }
             match converted.map_err(TableError::invalid_record)? {
-                Converted::Row(row) => {
-                    self.converter.ignore_unmatched();
-                    return Ok(row);
-                }
+                Converted::Row(row) => return Ok(row),
                 Converted::Needs(edits) => self.edit(catalog, settings, edits).await?,
             }
         }

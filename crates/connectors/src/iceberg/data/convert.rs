@@ -1,25 +1,50 @@
 //! [`Converter`]: makes rows of records. A row is a struct with a value for each column of the table.
 
-use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use ottla_connect_api::DataError;
+use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::data::{Data, Schema as ConnectSchema, Type as ConnectType, Value};
 
 use super::scalar::{Misfit, is_exact, scalar};
 use super::{evolve, infer};
-use crate::database::conversions::{Conversions, Loss};
+use crate::database::conversions::{ALLOW_LOSS, Conversions, REPLACE_NULL};
 use crate::iceberg::format::edit::Edit;
 use crate::iceberg::format::metadata::Metadata;
 use crate::iceberg::format::name_mapping::Names;
 use crate::iceberg::format::schema::Schema as TableSchema;
 use crate::iceberg::format::types::{Field, Type};
-use crate::warnings;
 
-/// The maximum number of remembered names of fields without a column.
-const MAX_IGNORED: usize = if cfg!(test) { 2 } else { 1_000 };
 /// Iceberg cannot change a decimal's scale, or a date into a timestamp.
 const REMEDY: &str = "replace the column with one of a suitable type using ALTER TABLE";
+
+const NO_COLUMN: &str = "the table has no column for the field: add it with ALTER TABLE or \
+    iceberg.tables.evolve-schema-enabled=true, or remove the field with ReplaceField";
+
+/// The changes of values that the properties ask for.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Rules {
+    replaces_null: bool,
+    allows_loss: bool,
+    conversions: Conversions,
+}
+
+impl Rules {
+    pub(crate) fn new(config: &Config) -> Result<Self, InvalidConfig> {
+        let is_on = |key: ConfigKey| config.0.get(key.name).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
+        let conversions = Conversions::new(config)?;
+        Ok(Self { replaces_null: is_on(REPLACE_NULL), allows_loss: is_on(ALLOW_LOSS), conversions })
+    }
+
+    /// Rejects a value that would change, unless the properties accept that.
+    fn lose(&self, cause_and_remedy: impl Display) -> Result<(), DataError> {
+        if self.allows_loss {
+            return Ok(());
+        }
+        Err(DataError::new(format!("{cause_and_remedy}, or set {}=true to accept the loss", ALLOW_LOSS.name)))
+    }
+}
 
 /// Makes rows of records.
 #[derive(Debug)]
@@ -34,11 +59,7 @@ pub(crate) struct Converter {
     refused: Vec<Edit>,
     /// The table's name in messages.
     table: String,
-    conversions: Conversions,
-    /// Fields that had no column even after the table was reloaded.
-    ignored: BTreeSet<String>,
-    /// The other fields of the last record that have no column.
-    unmatched: Vec<String>,
+    rules: Rules,
 }
 
 /// What a record becomes.
@@ -55,7 +76,7 @@ impl Converter {
         table: &Metadata,
         ignores_case: bool,
         evolves: Option<bool>,
-        conversions: Conversions,
+        rules: Rules,
     ) -> Result<Self, DataError> {
         let names = Names::new(table, ignores_case)?;
         Ok(Self {
@@ -65,16 +86,14 @@ impl Converter {
             known: None,
             refused: Vec::new(),
             table: name,
-            conversions,
-            ignored: BTreeSet::new(),
-            unmatched: Vec::new(),
+            rules,
         })
     }
 
     /// # Errors
     /// When the record does not fit the table, which says why.
     pub(crate) fn convert(&mut self, data: &Data) -> Result<Converted, DataError> {
-        self.conversions.observe(&self.table, data.schema.as_ref());
+        self.rules.conversions.observe(&self.table, data.schema.as_ref());
         if let (Some(forces_optional), Some(schema)) = (self.evolves, &data.schema) {
             let is_known = self.known.as_ref().is_some_and(|known| Arc::ptr_eq(known, schema) || known == schema);
             if !is_known {
@@ -86,16 +105,13 @@ impl Converter {
                 self.known = Some(Arc::clone(schema));
             }
         }
-        let mut walk =
-            Walk { converter: self, evolves: self.evolves.is_some(), edits: Vec::new(), unmatched: Vec::new() };
+        let mut walk = Walk { converter: self, evolves: self.evolves.is_some(), edits: Vec::new() };
         let row =
             walk.group(None, &self.columns, data.schema.as_deref(), &data.value).map_err(FieldError::with_path)?;
-        let Walk { mut edits, unmatched, .. } = walk;
-        self.unmatched = unmatched;
-        if edits.iter().any(|edit| matches!(edit, Edit::Widen { .. }) && self.refused.contains(edit)) {
-            return Err(DataError::new("a value requires a wider column"));
+        let edits = walk.edits;
+        if let Some(edit) = edits.iter().find(|edit| self.refused.contains(edit)) {
+            return Err(DataError::new(format!("the table does not accept a change that the record requires: {edit}")));
         }
-        edits.retain(|edit| !self.refused.contains(edit));
         if edits.is_empty() { Ok(Converted::Row(row)) } else { self.needs(edits) }
     }
 
@@ -108,22 +124,7 @@ impl Converter {
         Ok(Converted::Needs(edits))
     }
 
-    /// Whether the last record had a field without a column that has not been seen before.
-    pub(crate) fn has_unmatched(&self) -> bool {
-        !self.unmatched.is_empty()
-    }
-
-    /// Accepts that the table has no columns for these fields.
-    pub(crate) fn ignore_unmatched(&mut self) {
-        for name in self.unmatched.drain(..) {
-            self.conversions.column(&self.table, &name).warn(warnings::ICEBERG_FIELD);
-            if self.ignored.len() < MAX_IGNORED {
-                self.ignored.insert(name);
-            }
-        }
-    }
-
-    /// The table does not take these edits: records go without them from now on.
+    /// The table does not take these edits: records that need them are rejected from now on.
     pub(crate) fn refuse(&mut self, edits: Vec<Edit>) {
         self.refused.extend(edits);
     }
@@ -131,7 +132,6 @@ impl Converter {
 
 struct Walk<'c> {
     converter: &'c Converter,
-    unmatched: Vec<String>,
     evolves: bool,
     edits: Vec<Edit>,
 }
@@ -178,7 +178,16 @@ impl Walk<'_> {
                 return self.without_column(owner, name, schema, value).map_err(|error| within(name, error));
             };
             if let (Some(column), Some(slot)) = (columns.get(place), row.get_mut(place)) {
-                *slot = self.value(column, schema, value).map_err(|error| within(name, error))?;
+                match (&*slot, self.value(column, schema, value).map_err(|error| within(name, error))?) {
+                    (_, Value::Null) => {}
+                    (Value::Null, value) => *slot = value,
+                    _ => {
+                        return Err(within(
+                            name,
+                            DataError::new("another field has the same column: rename one").into(),
+                        ));
+                    }
+                }
             }
             Ok(())
         };
@@ -207,46 +216,54 @@ impl Walk<'_> {
         schema: Option<&ConnectSchema>,
         value: &Value,
     ) -> Result<(), FieldError> {
-        let Converter { conversions, table, ignored, .. } = self.converter;
         match (schema, value) {
-            (_, Value::Null) => return Ok(()),
-            (_, Value::Struct(fields)) if fields.is_empty() => return Ok(()),
-            (None, _) if self.evolves => {
-                let Some(kind) = infer::of_value(value) else { return Ok(()) };
-                // Several elements of a list can have the new field.
-                let added = self.edits.iter_mut().find_map(|edit| match edit {
-                    Edit::Add { parent, field } if *parent == owner && field.name == name => Some(field),
-                    _ => None,
-                });
-                match added {
-                    Some(field) => field.kind.include(kind),
-                    None => self.edits.push(Edit::Add { parent: owner, field: Field::new(name, false, kind) }),
+            (_, Value::Null) => Ok(()),
+            (_, Value::Struct(fields)) if fields.is_empty() => Ok(()),
+            (None, _) => match infer::of_value(value) {
+                Some(kind) if self.evolves => {
+                    self.add(owner, name, kind);
+                    Ok(())
                 }
-            }
-            // The columns for a schema were added before its first record, except for types that Iceberg lacks.
-            (Some(schema), _) if self.evolves && infer::of_schema(schema, true).is_none() => {
-                conversions.column(table, name).lose("a column cannot be created for the field's type, such as a decimal with a scale above 38: add a decimal or string column with ALTER TABLE")?;
-            }
-            _ => {}
+                Some(_) => Err(DataError::new(NO_COLUMN).into()),
+                None => {
+                    let cause = "an empty list or object has no column and does not show its type: add the column";
+                    Ok(self.converter.rules.lose(cause)?)
+                }
+            },
+            // The columns for a schema were added before its first record.
+            (Some(_), _) => Err(DataError::new(NO_COLUMN).into()),
         }
-        if ignored.contains(name) {
-            conversions.column(table, name).warn(warnings::ICEBERG_FIELD);
-        } else {
-            self.unmatched.push(name.to_owned());
+    }
+
+    fn add(&mut self, owner: Option<i32>, name: &str, kind: Type) {
+        // Several elements of a list can have the new field.
+        let added = self.edits.iter_mut().find_map(|edit| match edit {
+            Edit::Add { parent, field } if *parent == owner && field.name == name => Some(field),
+            _ => None,
+        });
+        match added {
+            Some(field) => field.kind.include(kind),
+            None => self.edits.push(Edit::Add { parent: owner, field: Field::new(name, false, kind) }),
         }
-        Ok(())
     }
 
     fn value(&mut self, column: &Field, schema: Option<&ConnectSchema>, value: &Value) -> Result<Value, FieldError> {
-        let Converter { conversions, table, .. } = self.converter;
-        let to = conversions.column(table, &column.name);
-        let value = to.or_default(schema, value);
-        if !matches!(value, Value::Null) && !is_exact(&column.kind, schema, value, to) {
-            if column.kind == Type::Float && self.evolves && !conversions.allows(Loss::Value) {
+        let rules = &self.converter.rules;
+        let value = match (value, schema) {
+            (Value::Null, Some(schema)) if rules.replaces_null || !schema.is_optional => {
+                schema.default.as_ref().unwrap_or(value)
+            }
+            _ => value,
+        };
+        if !rules.allows_loss && !matches!(value, Value::Null) && !is_exact(&column.kind, schema, value) {
+            if column.kind == Type::Float && self.evolves {
                 self.edits.push(Edit::Widen { id: column.id, kind: Type::Double });
                 return Ok(Value::Null);
             }
-            to.lose(format_args!("a column of type {} cannot store the value exactly: {REMEDY}", column.kind.name()))?;
+            rules.lose(format_args!(
+                "a column of type {} cannot store the value exactly: {REMEDY}",
+                column.kind.name()
+            ))?;
         }
         match (&column.kind, value) {
             (_, Value::Null) => Ok(Value::Null),
@@ -271,7 +288,7 @@ impl Walk<'_> {
                 Ok(Value::Map(converted))
             }
             (Type::String, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => {
-                let json = super::scalar::text(schema, value, conversions.replaces_null)?;
+                let json = super::scalar::text(schema, value, rules.replaces_null)?;
                 json.map(Value::String).ok_or_else(|| DataError::new("a value cannot be written as JSON").into())
             }
             (kind, _) => match scalar(kind, schema, value) {
@@ -312,7 +329,7 @@ mod tests {
                     { "type": "map", "key-id": 7, "key": "string", "value-id": 8, "value-required": false, "value": "long" } },
             ]},
         }));
-        Converter::new("t".to_owned(), &table.unwrap(), false, evolves, Conversions::default()).unwrap()
+        Converter::new("t".to_owned(), &table.unwrap(), false, evolves, Rules::default()).unwrap()
     }
 
     fn text(text: &str) -> Value {
@@ -332,7 +349,7 @@ mod tests {
         let counts = object(vec![("a", Value::Int64(1))]);
         let value = object(vec![
             ("counts", counts),
-            ("other", Value::Int64(1)),
+            ("other", Value::Null),
             ("id", Value::Int64(7)),
             ("tags", Value::Array(vec![text("a"), Value::Null])),
             ("s", object(vec![("x", Value::Int64(2))])),
@@ -343,7 +360,11 @@ mod tests {
             Value::Array(vec![text("a"), Value::Null]),
             Value::Map(vec![(text("a"), Value::Int64(1))]),
         ]);
-        assert_eq!(converter(None).convert(&plain(value.clone())), Ok(Converted::Row(row)));
+        assert_eq!(converter(None).convert(&plain(value)), Ok(Converted::Row(row)));
+        let value = object(vec![("other", Value::Int64(1))]);
+        assert_eq!(converter(None).convert(&plain(value.clone())).unwrap_err().message, format!("other: {NO_COLUMN}"));
+        let empty = plain(object(vec![("other", Value::Array(Vec::new()))]));
+        assert!(converter(Some(false)).convert(&empty).unwrap_err().message.starts_with("other: an empty list"));
         let other = Field::new("other", false, Type::Long);
         let needed = Converted::Needs(vec![Edit::Add { parent: None, field: other }]);
         assert_eq!(converter(Some(false)).convert(&plain(value)), Ok(needed));

@@ -6,6 +6,8 @@ use crate::iceberg::format::types::{Field, MAX_PRECISION, Type};
 
 /// How deeply types contain each other at most.
 const MAX_DEPTH: usize = 100;
+/// The parameter of a schema with the number of digits of its decimals.
+const PRECISION: &str = "connect.decimal.precision";
 
 /// The type for values of a schema. `None` if no column has such values, as with a struct without fields. With
 /// `forces_optional`, nothing is required.
@@ -37,8 +39,13 @@ fn of_schema_at(schema: &Schema, forces_optional: bool, depth: usize) -> Option<
     };
     Some(match (schema.logical(), &schema.kind) {
         (Some(Logical::Decimal { scale }), _) => {
-            let scale = u32::try_from(scale.max(0)).ok().filter(|scale| *scale <= MAX_PRECISION)?;
-            Type::Decimal { precision: MAX_PRECISION, scale }
+            let precision = schema.parameters.get(PRECISION).and_then(|precision| precision.parse::<u32>().ok());
+            // A negative scale adds zeros to the digits.
+            let digits = precision.unwrap_or_default().saturating_add(scale.min(0).unsigned_abs());
+            match scale.max(0).unsigned_abs() {
+                scale if scale.max(digits) > MAX_PRECISION => Type::String,
+                scale => Type::Decimal { precision: MAX_PRECISION, scale },
+            }
         }
         (Some(Logical::Date), _) => Type::Date,
         (Some(Logical::Time), _) => Type::Time,

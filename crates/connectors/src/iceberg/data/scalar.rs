@@ -7,7 +7,7 @@ use ottla_connect_api::data::{DAY_MS, Data, Decimal, Logical, Moment, Schema, Va
 use ottla_protocol::hex;
 
 use super::time;
-use crate::database::conversions::{Destination, REPLACE_NULL};
+use crate::database::conversions::REPLACE_NULL;
 use crate::database::precision::{DAY_NS, Precision, rounded, time_unit};
 use crate::iceberg::format::decimal;
 use crate::iceberg::format::types::Type;
@@ -164,13 +164,12 @@ pub(super) fn scalar(kind: &Type, schema: Option<&Schema>, value: &Value) -> Res
             None => micros().filter(|us| (0..DAY_MS * 1_000).contains(us)),
         }
         .map(Value::Int64),
-        Type::Timestamp { has_zone } => match string {
-            Some(text) if *has_zone => time::moment(text),
-            Some(text) => time::local(text).or_else(|| time::moment(text)),
+        Type::Timestamp { .. } => match string {
+            Some(text) => time::moment(text),
             None => micros(),
         }
         .map(Value::Int64),
-        Type::String => text(schema, value, true).ok().flatten().map(Value::String),
+        Type::String => text(schema, value, false).ok().flatten().map(Value::String),
         Type::Uuid => string.and_then(uuid).or_else(|| bytes(value).filter(|_| string.is_none())).map(to_value),
         Type::Fixed(len) => bytes(value).filter(|bytes| bytes.len() == *len).map(to_value),
         Type::Binary => bytes(value).map(to_value),
@@ -185,8 +184,8 @@ pub(super) fn is_debezium_timestamp(schema: &Schema) -> bool {
     schema.name.as_deref().is_some_and(|name| name.starts_with("io.debezium.time.") && name.ends_with("Timestamp"))
 }
 
-/// Whether [`scalar`] preserves a value. Logs rounding that does not count as a loss.
-pub(super) fn is_exact(kind: &Type, schema: Option<&Schema>, value: &Value, to: Destination<'_>) -> bool {
+/// Whether [`scalar`] preserves a value.
+pub(super) fn is_exact(kind: &Type, schema: Option<&Schema>, value: &Value) -> bool {
     let precision = match kind {
         Type::Int if schema.is_some_and(is_debezium_timestamp) => return false,
         Type::Int | Type::Long if matches!(value, Value::String(_)) => Precision::Scale(0),
@@ -197,15 +196,7 @@ pub(super) fn is_exact(kind: &Type, schema: Option<&Schema>, value: &Value, to: 
         Type::Time | Type::Timestamp { .. } => Precision::Second(6),
         _ => return true,
     };
-    if precision.keeps(schema, value) {
-        return true;
-    }
-    // No type has more than microseconds.
-    let is_negligible = precision == Precision::Second(6) || precision.nearly_keeps(schema, value);
-    if is_negligible {
-        to.round();
-    }
-    is_negligible || (precision.only_rounds(value) && to.accepts_rounding())
+    precision.keeps(schema, value)
 }
 
 fn to_value(bytes: Vec<u8>) -> Value {
@@ -230,6 +221,7 @@ mod tests {
             (decimal.clone(), text("-1.5"), Value::Int32(-150)),
             (decimal, Value::Int64(2), Value::Int32(200)),
             (Type::Date, Value::Int32(5), Value::Int32(5)),
+            (Type::Timestamp { has_zone: false }, text("1970-01-01T09:00:01+09:00"), Value::Int64(1_000_000)),
             (Type::Time, Value::Int32(1), Value::Int64(1_000)),
             (zoned, Value::Int64(1), Value::Int64(1_000)),
             (Type::String, Value::Int64(1), text("1")),

@@ -12,7 +12,8 @@ pub(super) fn date(text: &str) -> Option<i32> {
 
 /// Microseconds since midnight, of a text such as `10:11:12.5`.
 pub(super) fn time(text: &str) -> Option<i64> {
-    let time: Time = text.trim().parse().ok()?;
+    // The parser would ignore a date and an offset.
+    let time: Time = Some(text.trim()).filter(|text| !text.contains(['-', '+', '[']))?.parse().ok()?;
     let seconds = (i64::from(time.hour()) * 60 + i64::from(time.minute())) * 60 + i64::from(time.second());
     Some(seconds * 1_000_000 + i64::from(time.subsec_nanosecond()) / 1_000)
 }
@@ -29,12 +30,6 @@ pub(super) fn moment(text: &str) -> Option<i64> {
     moment.or_else(|| us(text.trim().parse().ok()?))
 }
 
-/// The same for the local time of a text. An offset does not count.
-pub(super) fn local(text: &str) -> Option<i64> {
-    let text = text.trim();
-    us(text.strip_suffix(['Z', 'z']).unwrap_or(text).parse().ok()?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -43,15 +38,16 @@ mod tests {
     fn texts_are_read_as_in_java() {
         assert_eq!([date("1970-01-02"), date("1969-12-31"), date("x")], [Some(1), Some(-1), None]);
         assert_eq!([time("00:00:01.5"), time("10:11"), time("25:00")], [Some(1_500_000), Some(36_660_000_000), None]);
+        assert_eq!([time("10:11+02:00"), time("2026-12-22T10:11")], [None; 2]);
         let cases = [
-            ("1970-01-01T01:00:00.000001+01:00", Some(1), Some(3_600_000_001)),
-            ("1970-01-01 00:00:01Z", Some(1_000_000), Some(1_000_000)),
-            ("1970-01-01T00:00:01+0000", Some(1_000_000), Some(1_000_000)),
-            ("1970-01-01T00:00:01", Some(1_000_000), Some(1_000_000)),
-            ("yesterday", None, None),
+            ("1970-01-01T01:00:00.000001+01:00", Some(1)),
+            ("1970-01-01 00:00:01Z", Some(1_000_000)),
+            ("1970-01-01T00:00:01+0000", Some(1_000_000)),
+            ("1970-01-01T00:00:01", Some(1_000_000)),
+            ("yesterday", None),
         ];
-        for (text, with_zone, without) in cases {
-            assert_eq!((moment(text), local(text)), (with_zone, without), "{text}");
+        for (text, expected) in cases {
+            assert_eq!(moment(text), expected, "{text}");
         }
     }
 }

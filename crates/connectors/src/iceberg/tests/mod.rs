@@ -174,7 +174,8 @@ fn a_table_is_made_and_changes_with_its_records() {
             record(0, 3, Data::NULL),
             record(0, 4, data(&narrow, vec![Value::Int32(3), Value::Null])),
         ];
-        assert_eq!(write(&mut *task, records).await, []);
+        let [tombstone] = <[_; 1]>::try_from(write(&mut *task, records).await).unwrap();
+        assert!(tombstone.place == 3 && tombstone.cause.message.contains("cannot delete"), "{tombstone:?}");
         assert_eq!(task.offsets().unwrap()[&("orders".to_owned(), 0)], 5);
     });
     let table = metadata(directory.path(), "shop/orders");
@@ -209,7 +210,8 @@ fn records_go_to_the_tables_that_their_field_names() {
             record(0, offset, object(&[("source", source), ("n", Value::Int64(offset))]))
         };
         let without = record(0, 2, object(&[("n", Value::Int64(2))]));
-        write(&mut *task, vec![to("Shop.A", 0), to("shop.b", 1), without, to("shop.a", 3)]).await;
+        let records = vec![to("Shop.A", 0), to("shop.b", 1), without, to("shop.a", 3), record(0, 4, Data::NULL)];
+        assert_eq!(testing::places(&write(&mut *task, records).await), [2]);
     });
     for (name, expected) in [("shop/a", vec![0, 3]), ("shop/b", vec![1])] {
         let table = metadata(directory.path(), name);

@@ -160,7 +160,7 @@ fn a_field_whose_schema_is_too_deep_is_reported() {
         let mut records = numbers(0, 0..3);
         records[1].record.value = Data { schema, value: Value::Struct(vec![Value::Array(Vec::new())]) };
         let errant = write(&mut *task(&uri, &[]), records).await;
-        assert!(errant[0].cause.message.contains("deep: a column cannot be created"), "{errant:?}");
+        assert!(errant[0].cause.message.contains("deep: the table has no column"), "{errant:?}");
         assert_eq!(stored(&server), [0, 2]);
     });
 }

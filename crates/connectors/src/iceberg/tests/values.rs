@@ -34,13 +34,14 @@ fn micros(number: i64) -> (Schema, Value) {
 fn a_value_that_would_change_is_rejected_unless_loss_is_allowed() {
     for (column, value, rounded) in [
         (decimal("0", 2).0, decimal("1.2345", 4), "1.23"),
-        (decimal("0", 127).0, decimal("1.5", 127), "null"),
+        (decimal("0", 2).0, (Schema::new(Type::Float64), Value::Float64(0.1 + 0.2)), "0.30"),
+        (Logical::Time.schema(), (Schema::new(Type::String), text("00:00:01.0000019")), "00:00:01.000001"),
         (Logical::Date.schema(), (Logical::Timestamp.schema(), Value::Int64(DAY_MS + 1)), "1970-01-02"),
         (Logical::Date.schema(), (Schema::new(Type::String), text("2026-03-04T15:30:00")), "2026-03-04"),
         (Schema::new(Type::Int32), (Schema::new(Type::String), text("00501")), "501"),
         (Schema::new(Type::Int32).named("io.debezium.time.Date"), micros(5), "5"),
     ] {
-        let error = store(column.clone(), value.clone(), EVOLVE).unwrap_err();
+        let error = store(column.clone(), value.clone(), ("errors.tolerance", "all")).unwrap_err();
         assert!(error.starts_with("shop.orders: v: ") && error.contains(LOSSY.0), "{error}");
         assert_eq!(store(column, value, LOSSY).as_deref(), Ok(rounded));
     }
@@ -48,8 +49,12 @@ fn a_value_that_would_change_is_rejected_unless_loss_is_allowed() {
 
 #[test]
 fn a_value_that_fits_is_written_whatever_its_type() {
+    let mut wide = decimal("0", 2).0;
+    wide.parameters.insert("connect.decimal.precision".to_owned(), "65".to_owned());
     for (column, value, stored) in [
         (decimal("0", 2).0, decimal("1.23", 127), "1.23"),
+        (decimal("0", 40).0, decimal("1.5", 40), "1.5000"),
+        (wide, decimal(&"9".repeat(60), 2), "99999"),
         (Logical::Date.schema(), micros(DAY_MS * 1_000), "1970-01-02"),
         (Logical::Timestamp.schema(), micros(DAY_MS * 1_000), "1970-01-02 00:00:00"),
         (Schema::new(Type::Float32), (Schema::new(Type::String), text("1234567.89")), "1234567.89"),
@@ -65,12 +70,18 @@ fn infinity_is_not_stored_as_a_year() {
 }
 
 #[test]
-fn null_is_kept_on_request() {
+fn null_is_replaced_only_on_request() {
     let mut schema = Schema::new(Type::String);
     schema.default = Some(text("new"));
-    for (property, stored) in [(EVOLVE, "new"), (("replace.null.with.default", "false"), "null")] {
+    for (property, stored) in [(EVOLVE, "null"), (("replace.null.with.default", "true"), "new")] {
         assert_eq!(store(schema.clone(), (schema.clone(), Value::Null), property).as_deref(), Ok(stored));
     }
+}
+
+#[test]
+fn an_unavailable_value_is_rejected() {
+    let value = (Schema::new(Type::String), text(crate::unavailable::PLACEHOLDER));
+    assert!(store(Schema::new(Type::String), value, EVOLVE).unwrap_err().contains("column v"));
 }
 
 #[test]
@@ -83,13 +94,12 @@ fn tables_and_columns_that_others_add_are_used_before_the_next_commit() {
     };
     run(async {
         let (mut sink, mut other) = (task(directory.path(), &ROUTED), task(directory.path(), &[EVOLVE]));
-        put(&mut *sink, batch(row(0, 0, &["n"]))).await;
+        assert!(put(&mut *sink, batch(row(0, 0, &["n"]))).await[0].cause.message.contains("does not exist"));
         write(&mut *other, row(1, 0, &["n"])).await;
-        // More fields without a column than the task remembers.
-        put(&mut *sink, batch(row(0, 1, &["n", "a", "b", "c"]))).await;
+        assert!(put(&mut *sink, batch(row(0, 1, &["n", "added"]))).await[0].cause.message.contains("added: "));
         write(&mut *other, row(1, 1, &["n", "added"])).await;
         write(&mut *sink, row(0, 2, &["n", "added"])).await;
     });
-    assert_eq!(stored(directory.path()), [1, 2, 100, 101]);
+    assert_eq!(stored(directory.path()), [2, 100, 101]);
     assert!(rows(&metadata(directory.path(), "shop/orders"), MAIN).iter().any(|row| row["added"] == 2));
 }
