@@ -8,11 +8,6 @@ pub(crate) const NULL_REPLACED: Warning = Warning {
     message: "wrote the field's default instead of null",
     remedy: "set replace.null.with.default=false on the connector",
 };
-pub(crate) const ICEBERG_FIELD: Warning = Warning {
-    code: "field_dropped",
-    message: "dropped a field without a column",
-    remedy: "add the column, or set iceberg.tables.evolve-schema-enabled=true",
-};
 pub(crate) const MISSING_FIELD: Warning = Warning {
     code: "field_missing",
     message: "records no longer have a field for this column",
@@ -39,11 +34,6 @@ pub(crate) const UPDATE_UNMATCHED: Warning = Warning {
     code: "update_unmatched",
     message: "an update matched no row or document, so its record was not stored",
     remedy: "use upserts, or copy the missing rows or documents first",
-};
-pub(crate) const SAMPLE_DISCARDED: Warning = Warning {
-    code: "sample_discarded",
-    message: "discarded a sample whose timestamp exists in its series, which is harmless after a redelivery",
-    remedy: "if different samples can have the same timestamp, set the DUPLICATE_POLICY of the series",
 };
 
 // Sources.
@@ -195,11 +185,6 @@ pub(crate) const SIGNAL_IGNORED: Warning = Warning {
 };
 
 // Values that sources change.
-pub(crate) const REDIS_TYPE: Warning = Warning {
-    code: "value_replaced_with_null",
-    message: "the records of keys with this type lack the value",
-    remedy: "exclude these keys with redis.keys.pattern",
-};
 
 // Data that other sources lose or skip.
 pub(crate) const MONGODB_GAP: Warning = Warning {

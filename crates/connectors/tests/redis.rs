@@ -156,12 +156,12 @@ fn each_entry_of_a_stream_reaches_the_topic_though_server_and_worker_are_killed(
         drop(worker);
         add(&redis, 4_000..5_000);
         // Another task has read some, and the connector does not have it any more.
-        let group = ["XREADGROUP", "GROUP", "kafka-consumer-group", "consumer-1", "COUNT", "100"];
+        let group = ["XREADGROUP", "GROUP", "connect-source", "consumer-1", "COUNT", "100"];
         assert!(!redis.run(&[&group[..], &["STREAMS", "clicks", ">"]].concat()).is_empty());
         let _worker = KilledWorker::start(&node, &properties("1"));
         has(5_000).await;
         eventually("all entries are acknowledged", async || {
-            redis.run(&["XPENDING", "clicks", "kafka-consumer-group"])[0] == "0"
+            redis.run(&["XPENDING", "clicks", "connect-source"])[0] == "0"
         })
         .await;
     });
@@ -189,7 +189,7 @@ fn entries_that_no_topic_takes_stay_with_the_group() {
         })
         .await;
         worker.stop().await;
-        assert_eq!(redis.run(&["XPENDING", "clicks", "kafka-consumer-group"])[0], "1");
+        assert_eq!(redis.run(&["XPENDING", "clicks", "connect-source"])[0], "1");
     });
 }
 

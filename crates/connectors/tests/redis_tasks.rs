@@ -8,6 +8,7 @@ use ottla_connect_api::data::Value;
 use ottla_connectors::redis::{RedisKeysSource, RedisSink, RedisStreamSource};
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
+use ottla_schemas::json::Json;
 
 use crate::redis_failover::records;
 use crate::support::{config, eventually, with_node};
@@ -15,7 +16,7 @@ use crate::systems::redis::Redis;
 use crate::systems::sinks::RestWorker;
 use crate::systems::with_access;
 use crate::tasks::{poll, source};
-use crate::testing::{batch, open};
+use crate::testing::{batch, object, open, text};
 
 fn with_redis(test: impl AsyncFnOnce(Redis)) {
     Runtime::new(2).unwrap().block_on(async {
@@ -89,7 +90,12 @@ fn binary_data_fails_the_task_or_is_skipped() {
         let offset = ["offset", "stream", "database"].map(|name| entries[0].source_offset[name].as_str());
         assert_eq!(offset, ["2-0", "s", "1"].map(Some));
 
-        let mut keys = task(&RedisKeysSource, &[("redis.keys.pattern", "k*")]);
+        for (pattern, cause) in [("k*", "not valid UTF-8"), ("s", "key s has the unsupported type stream")] {
+            let mut strict = task(&RedisKeysSource, &[("redis.keys.pattern", pattern)]);
+            let refused = poll(&mut *strict).await.unwrap_err();
+            assert!(refused.message.contains(cause) && strict.needs_user(), "{refused}");
+        }
+        let mut keys = task(&RedisKeysSource, &[("errors.tolerance", "all")]);
         let [scanned] = <[_; 1]>::try_from(poll(&mut *keys).await.unwrap()).unwrap();
         assert_eq!(scanned.record.key.value, Value::String("k2".to_owned()));
         redis.run(&["SETBIT", "k3", "0", "1"]);
@@ -127,7 +133,8 @@ fn tasks_are_failed_while_they_make_no_progress() {
         let Some(mut redis) = Redis::start().await else { return };
         let (worker, access) = (RestWorker::start(&node).await, redis.access());
         let shared = with_access(&[("ottla.task.stall.timeout.ms", "200")], &access);
-        worker.put("source", &shared, &[("connector.class", RedisKeysSource.class()), ("topic", "keys")]).await;
+        let keys = [("connector.class", RedisKeysSource.class()), ("topic", "keys"), ("redis.keys.pattern", "k*")];
+        worker.put("source", &shared, &keys).await;
         worker.put("sink", &shared, &[("connector.class", RedisSink.class()), ("topics", "orders")]).await;
         redis.kill();
         node.produce("orders", &[r#"{"n":"1"}"#]).await;
@@ -149,12 +156,13 @@ fn batches_and_notifications_beyond_the_buffers_are_complete() {
     with_redis(async |redis| {
         // One pipeline holds 1 MiB.
         let (access, stream) = (redis.access(), "s".repeat(200));
-        let mut task = source(&RedisKeysSource, &with_access(&[("batch.size", "500")], &access), None);
+        let mut task = source(&RedisKeysSource, &with_access(&[("redis.keys.pattern", "[0-9]*")], &access), None);
         let mut sink = open(&RedisSink, Config(config(&with_access(&[], &access))));
         sink.put(batch(records(&[&stream], 0..6_000))).await.unwrap();
         assert_eq!(redis.run(&["XLEN", &stream]), ["6000"]);
 
         // The source queues 10,000 notifications and 100,000 keys.
+        redis.run(&["INCR", "1"]);
         eventually("the source has subscribed", async || !poll(&mut *task).await.unwrap().is_empty()).await;
         redis.run(&["EVAL", "for n = 1, 130000 do redis.call('INCR', n) end", "0"]);
         let mut keys = BTreeSet::new();
@@ -184,5 +192,45 @@ fn trimming_is_reported_only_if_it_removes_unread_entries() {
             reported.scope(poll(&mut *task)).await.unwrap();
             assert_eq!(reported.count("messages_missing"), gaps, "{stream}");
         }
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn each_connector_reads_the_whole_stream_from_its_own_position() {
+    with_redis(async |redis| {
+        (1..=5).for_each(|n| drop(redis.run(&["XADD", "s", &format!("{n}-0"), "f", "v"])));
+        // Two tasks have read four entries in the shared group. One has not written the second.
+        let shared = "kafka-consumer-group";
+        redis.run(&["XGROUP", "CREATE", "s", shared, "0"]);
+        redis.run(&["XREADGROUP", "GROUP", shared, "consumer-1", "COUNT", "4", "STREAMS", "s", ">"]);
+        redis.run(&["XACK", "s", shared, "1-0", "3-0", "4-0"]);
+        for (name, stored, first) in [("a", None, 1), ("b", None, 1), ("c", Some("4-0"), 2), ("d", Some("1-0"), 2)] {
+            let own = [("name", name), ("redis.stream.name", "s"), ("tasks.max", "2")];
+            let offset = stored.map(|id| [("offset".to_owned(), Json::String(id.to_owned()))].into());
+            let mut task = source(&RedisStreamSource, &with_access(&own, &redis.access()), offset);
+            let ids = poll(&mut *task).await.unwrap().into_iter().map(|record| record.record.key.value);
+            assert_eq!(Vec::from_iter(ids), Vec::from_iter((first..=5).map(|n| text(&format!("{n}-0")))), "{name}");
+        }
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn a_hash_has_the_values_of_its_row() {
+    with_redis(async |redis| {
+        let write = async |kind, members: &[(&str, Value)]| {
+            let mut sink = open(&RedisSink, Config(config(&with_access(&[("redis.type", kind)], &redis.access()))));
+            let mut row = records(&["t"], 0..1).remove(0);
+            (row.record.key.value, row.record.value) = (text("k"), object(members));
+            sink.put(batch([row])).await
+        };
+        write("HASH", &[("a", text("x")), ("body", text("long"))]).await.unwrap();
+        write("HASH", &[("a", Value::Null), ("body", text("__debezium_unavailable_value"))]).await.unwrap();
+        assert_eq!(redis.run(&["HGETALL", "t:k"]), ["body", "long"]);
+
+        // A missing permission rejects no record, and the task restarts.
+        redis.run(&["ACL", "SETUSER", "shop", "-hset"]);
+        assert!(write("HASH", &[("e", text("WRONGTYPE"))]).await.unwrap_err().is_retriable());
     });
 }

@@ -1,9 +1,9 @@
 //! [`adopt`]: entries of a stream that tasks have read and not acknowledged, and that no task reads again because the
-//! connector has fewer tasks now.
+//! connector has fewer tasks now, or another group.
 
 use ottla_connect_api::DataError;
 
-use super::connection::Reply;
+use super::connection::{Reply, error};
 use super::nodes::Nodes;
 use super::settings::StreamSettings;
 use crate::warnings;
@@ -59,6 +59,32 @@ pub(super) async fn adopt(nodes: &mut Nodes, settings: &StreamSettings) -> Resul
         }
     }
     Ok(())
+}
+
+/// The milliseconds and the sequence number of an entry as one number.
+fn number(id: &str) -> Option<u128> {
+    let (ms, sequence) = id.split_once('-')?;
+    Some(u128::from(ms.parse::<u64>().ok()?) << 64 | u128::from(sequence.parse::<u64>().ok()?))
+}
+
+/// The start of the connector's group, or an earlier ID if `previous` has unacknowledged entries up to it.
+pub(super) async fn before_pending(
+    nodes: &mut Nodes,
+    settings: &StreamSettings,
+    previous: &str,
+) -> Result<String, DataError> {
+    let StreamSettings { stream, start, .. } = settings;
+    let summary = nodes.reply(stream, &["XPENDING", stream, previous].map(str::as_bytes)).await?;
+    match error(&summary) {
+        Some(error) if error.starts_with("NOGROUP") || error.starts_with("NOPERM") && settings.is_alone() => {}
+        Some(error) => return Err(nodes.refusal(error).context(format_args!("cannot continue from group {previous}"))),
+        None => {}
+    }
+    let first = elements(summary).get(1).and_then(text).and_then(number);
+    Ok(match first.filter(|first| Some(*first) <= number(start)).map(|first| first.saturating_sub(1)) {
+        Some(before) => format!("{}-{}", before >> 64, before & u128::from(u64::MAX)),
+        None => start.clone(),
+    })
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Guard;
+use ottla_connect_api::{DataError, ErrorClass};
 use ottla_env::{task, time};
 use ottla_security::Transport;
 pub(super) use redis::Value as Reply;
@@ -56,7 +56,9 @@ fn is_retriable(error: &str) -> bool {
 pub(super) fn refusal(message: String) -> DataError {
     let is_of_cluster = ["ASK ", "CROSSSLOT", "MOVED"].iter().any(|begin| message.starts_with(begin));
     let advice = if is_of_cluster { ": the server is a Redis Cluster node, so set redis.cluster=true" } else { "" };
-    server_error(is_retriable(&message), format!("{message}{advice}"))
+    // A permission, a password or a module can be restored, so the task restarts after the other errors.
+    let class = if is_retriable(&message) { ErrorClass::Retriable } else { ErrorClass::Unclassified };
+    DataError::with_class(class, format!("{message}{advice}"))
 }
 
 /// The text of an error reply.

@@ -63,7 +63,7 @@ struct Reader {
 
 /// Reads keys until the worker wants no more.
 pub(super) async fn run(settings: KeysSettings, output: Output) -> Result<(), DataError> {
-    let values = Values::new(settings.topic.clone());
+    let values = Values::new(settings.topic.clone(), settings.is_tolerant);
     reconnect(Reader {
         settings,
         values,
@@ -222,7 +222,11 @@ impl Reader {
         if keys.is_empty() {
             return Ok(());
         }
-        for record in self.values.records(connection, keys).await? {
+        let records = self.values.records(connection, keys).await;
+        if records.as_ref().is_err_and(|error| !error.allows_restart()) {
+            self.output.need_user();
+        }
+        for record in records? {
             // Nothing can be read from a position on.
             self.output.push_with(record, SourceKey::new(), 0).await?;
         }

@@ -1,4 +1,4 @@
-//! The properties of the connectors, with the names and defaults of Redis's own.
+//! The properties of the connectors, with the names of Redis's own.
 
 use ottla_connect_api::config::ConfigType::{Boolean, Int, Long, Password, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
@@ -152,10 +152,10 @@ pub(super) const DELIVERY: ConfigKey = key(
 pub(super) const GROUP: ConfigKey = key(
     "redis.stream.consumer.group",
     Text,
-    Some("kafka-consumer-group"),
+    Some("connect-${connector}"),
     NotEmpty,
     Medium,
-    "The consumer group that reads the stream.",
+    "The consumer group that reads the stream. ${connector} is replaced with the connector name. Connectors that share a group each get only a part of the entries.",
 );
 pub(super) const CONSUMER: ConfigKey = key(
     "redis.stream.consumer.name",

@@ -120,6 +120,7 @@ pub(super) struct StreamSettings {
     pub(super) stream: String,
     pub(super) topic: String,
     pub(super) group: String,
+    pub(super) is_default_group: bool,
     pub(super) consumer: String,
     /// The id after which a new group begins.
     pub(super) start: String,
@@ -127,7 +128,7 @@ pub(super) struct StreamSettings {
     pub(super) waits_for_topic: bool,
     pub(super) batch_size: usize,
     pub(super) block: Duration,
-    /// Whether data that is not UTF-8 is skipped.
+    /// Whether entries that a record cannot hold are skipped.
     pub(super) is_tolerant: bool,
     /// What the names of consumers have before and after the number of the task, if they have it.
     around_task: Option<(String, String)>,
@@ -146,7 +147,8 @@ impl StreamSettings {
             access: Access::new(config)?,
             topic: text(&keys::TOPIC)?.replace("${stream}", &stream),
             stream,
-            group: text(&keys::GROUP)?,
+            group: text(&keys::GROUP)?.replace("${connector}", config.0.get("name").map_or("", |name| name.trim())),
+            is_default_group: !config.is_set(&keys::GROUP),
             around_task: around_task.map(|(before, after)| (before.to_owned(), after.to_owned())),
             consumer: consumer.replace("${task}", &task.to_string()),
             start: text(&keys::STREAM_OFFSET)?,
@@ -187,6 +189,8 @@ pub(super) struct KeysSettings {
     pub(super) batch_size: usize,
     /// Whether all keys are read before those that change.
     pub(super) has_snapshot: bool,
+    /// Whether keys that a record cannot hold are skipped.
+    pub(super) is_tolerant: bool,
 }
 
 impl KeysSettings {
@@ -197,6 +201,7 @@ impl KeysSettings {
             pattern: config.string(&keys::PATTERN)?,
             batch_size: usize::try_from(config.int(&keys::BATCH_SIZE)?).unwrap_or(1),
             has_snapshot: config.string(&keys::MODE)?.eq_ignore_ascii_case("live"),
+            is_tolerant: is_tolerant(config),
         })
     }
 }

@@ -20,8 +20,7 @@ use serde_json::json;
 use super::connection::{Reply, command, error, refusal};
 use super::nodes::Nodes;
 use super::settings::{Kind, SinkSettings};
-use super::write::{Commands, commands};
-use crate::warnings;
+use super::write::{Commands, Sample, commands};
 
 /// Bytes of a pipeline. One with a single record may be longer.
 const PIPELINE: usize = 1 << 20;
@@ -32,6 +31,26 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 
 /// The error of a series that keeps its first sample of a time. Records that come again after a crash get it.
 const KNOWN_TIME: &str = "TSDB: Error at upsert";
+/// The error of deleting a sample from a series that does not exist.
+const NO_SERIES: &str = "TSDB: the key does not exist";
+/// The beginnings of the errors with which the JSON modules of Redis and Valkey reject a document.
+const INVALID_JSON: [&str; 15] = [
+    "EOF while parsing",
+    "JSON lexer error",
+    "LIMIT ",
+    "SYNTAXERR",
+    "control character",
+    "expected ",
+    "invalid escape",
+    "invalid number",
+    "invalid unicode",
+    "key must be a string",
+    "lone leading surrogate",
+    "number out of range",
+    "recursion limit exceeded",
+    "trailing ",
+    "unexpected end of hex escape",
+];
 
 /// The commands of a record, with its place among those that were put.
 type Placed = (usize, Commands);
@@ -50,7 +69,8 @@ pub(super) struct RedisSinkTask {
 
 impl RedisSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Result<Self, DataError> {
-        let json = JsonConverter::new(&Config([("schemas.enable".to_owned(), "false".to_owned())].into()))?;
+        let json = ["schemas.enable", "replace.null.with.default"].map(|name| (name.to_owned(), "false".to_owned()));
+        let json = JsonConverter::new(&Config(json.into()))?;
         let nodes = Nodes::new(settings.access.clone(), None);
         Ok(Self { settings, json, nodes, errant: Vec::new(), health: Health::default(), offsets: BTreeMap::new() })
     }
@@ -92,14 +112,24 @@ impl RedisSinkTask {
             Ok(replies) => replies.into_iter(),
             Err(error) => return (Vec::new(), Some(error)),
         };
-        let (mut known, mut done, mut failed, mut failure) = (0, Vec::new(), HashSet::new(), None);
+        let (mut done, mut failed, mut failure) = (Vec::new(), HashSet::new(), None);
         for (index, (place, commands)) in places.into_iter().zip(batch) {
             let of_record: Vec<Reply> = replies.by_ref().take(commands.list.len()).collect();
             match of_record.iter().find_map(error) {
                 // Later records of the slot are written again, too: the last one of a key has to win.
                 _ if failed.contains(&commands.slot) => continue,
                 None => {}
-                Some(error) if error.contains(KNOWN_TIME) => known += 1,
+                Some(error) if commands.sample.is_none() && begins(&error, &[NO_SERIES]) => {}
+                Some(error)
+                    if let Some(sample) = &commands.sample
+                        && begins(&error, &[KNOWN_TIME]) =>
+                {
+                    match self.check_stored(sample).await {
+                        Ok(()) => {}
+                        Err(cause) if cause.is_invalid_record() => self.errant.push(Errant { place: *place, cause }),
+                        Err(error) => return (done, Some(error)),
+                    }
+                }
                 Some(error) if is_invalid_record(self.settings.target.kind, &error) => {
                     self.errant.push(Errant { place: *place, cause: DataError::new(error) });
                 }
@@ -111,10 +141,20 @@ impl RedisSinkTask {
             }
             done.push(index);
         }
-        if known > 0 {
-            warnings::SAMPLE_DISCARDED.report_many("", known);
-        }
         (done, failure)
+    }
+
+    /// Rejects a sample whose time is taken, unless the series has the same value, as after a redelivery.
+    async fn check_stored(&mut self, Sample { series, time, value }: &Sample) -> Result<(), DataError> {
+        let words = [b"TS.RANGE", series.as_slice(), time.as_bytes(), time.as_bytes()];
+        let reply = self.nodes.run(&String::from_utf8_lossy(series), &words).await?;
+        let stored = reply.as_sequence().and_then(|samples| samples.first()?.as_sequence()?.get(1));
+        if stored.and_then(|stored| redis::from_redis_value_ref::<f64>(stored).ok()) == Some(*value) {
+            return Ok(());
+        }
+        Err(DataError::invalid_record(format!(
+            "the series has another sample with timestamp {time}; set its DUPLICATE_POLICY to choose between them"
+        )))
     }
 
     /// The server of the first record, and the places of records for the same one.
@@ -151,16 +191,21 @@ impl RedisSinkTask {
     }
 }
 
+/// Whether an error reply has one of these beginnings. The rest of it can repeat the record's data.
+fn begins(error: &str, beginnings: &[&str]) -> bool {
+    let error = error.strip_prefix("ERR ").unwrap_or(error);
+    beginnings.iter().any(|beginning| error.starts_with(beginning))
+}
+
 /// Whether an error reply is evidence about the record. Redis has no codes for most of these errors.
 fn is_invalid_record(kind: Kind, error: &str) -> bool {
-    let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
     // All records of a collection have the same key.
-    has(&["WRONGTYPE", "wrong Redis type"]) && !kind.is_collection()
-        || has(&["invalid expire time", "exceeds maximum allowed size"])
+    begins(error, &["WRONGTYPE", "Existing key has wrong Redis type"]) && !kind.is_collection()
+        || begins(error, &["invalid expire time", "string exceeds maximum allowed size"])
         || match kind {
-            Kind::Json => has(&[" at line ", "JSON lexer error", "SYNTAXERR"]) || error.starts_with("LIMIT "),
-            Kind::SortedSet => has(&["not a valid float"]),
-            Kind::TimeSeries => has(&["TSDB: invalid", "TSDB: Timestamp"]),
+            Kind::Json => begins(error, &INVALID_JSON),
+            Kind::SortedSet => begins(error, &["value is not a valid float"]),
+            Kind::TimeSeries => begins(error, &["TSDB: invalid", "TSDB: Timestamp"]),
             _ => false,
         }
 }
@@ -233,7 +278,7 @@ impl Sink for RedisSinkTask {
 
 #[cfg(test)]
 mod tests {
-    use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator, Retriable};
+    use ottla_connect_api::ErrorClass::{InvalidRecord, Retriable, Unclassified};
 
     use super::*;
 
@@ -245,10 +290,10 @@ mod tests {
             (Kind::SortedSet, "ERR value is not a valid float", InvalidRecord),
             (Kind::TimeSeries, "ERR TSDB: Timestamp is older than retention", InvalidRecord),
             (Kind::Text, "ERR invalid expire time in 'expire' command", InvalidRecord),
-            (Kind::Stream, "WRONGTYPE Operation against a key holding the wrong kind of value", NeedsOperator),
-            (Kind::Json, "ERR unknown command 'JSON.SET'", NeedsOperator),
-            (Kind::Text, "NOPERM this user has no permissions", NeedsOperator),
-            (Kind::Text, "ERR daily quota exceeded", NeedsOperator),
+            (Kind::Stream, "WRONGTYPE Operation against a key holding the wrong kind of value", Unclassified),
+            (Kind::Json, "ERR unknown command 'JSON.SET', with args beginning with: 'failed at line 7'", Unclassified),
+            (Kind::Text, "NOPERM this user has no permissions", Unclassified),
+            (Kind::Text, "ERR daily quota exceeded", Unclassified),
             (Kind::Text, "ERR max number of clients reached", Retriable),
             (Kind::Text, "OOM command not allowed", Retriable),
         ] {

@@ -5,7 +5,7 @@
 //!   new entries ─────────────────────────┴──> topic ──settled──> XACK
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -15,12 +15,12 @@ use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
-use super::abandoned::adopt;
+use super::abandoned::{adopt, before_pending};
 use super::connection::{Reply, error};
 use super::nodes::Nodes;
 use super::session::{End, Session, reconnect};
 use super::settings::StreamSettings;
-use super::text::{is_text, refuse_binary};
+use super::text::{BINARY, is_text, refuse};
 use super::trimming::Trimming;
 use crate::capture_task::Output;
 use crate::warnings;
@@ -31,6 +31,10 @@ const OFFSET: &str = "offset";
 pub(super) const NAME: &str = "stream";
 /// The field of stored offsets with the number of the database. The Java connector does not write it.
 pub(super) const DATABASE: &str = "database";
+/// The field of stored offsets with the consumer group.
+const GROUP: &str = "group";
+/// The group of an offset that names none, which is the Java connector's default.
+const SHARED_GROUP: &str = "kafka-consumer-group";
 
 /// An entry of a stream. Without fields, it was deleted before it was acknowledged.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,8 +42,8 @@ struct Entry {
     id: String,
     fields: Option<Vec<(String, String)>>,
     bytes: usize,
-    /// Whether the fields are valid UTF-8.
-    is_text: bool,
+    /// Why a record cannot hold the fields.
+    fault: Option<&'static str>,
 }
 
 /// Reads a stream for the worker.
@@ -52,6 +56,8 @@ struct Reader {
     under_way: VecDeque<String>,
     /// The last id that was acknowledged.
     acknowledged: String,
+    /// The other group that the stored offset is from, until the connector's own group exists.
+    previous_group: Option<String>,
 }
 
 struct Schemas {
@@ -76,15 +82,19 @@ pub(super) async fn run(
     offsets: Arc<dyn OffsetReader>,
     output: Output,
 ) -> Result<(), DataError> {
-    if settings.is_alone()
-        && let Some(position) = offsets.offset(&SourceKey::new()).await?
-        && let Some(Json::String(id)) = position.get(OFFSET)
-    {
-        settings.start.clone_from(id);
+    let position = offsets.offset(&SourceKey::new()).await?.unwrap_or_default();
+    let mut previous_group = None;
+    if let Some(Json::String(id)) = position.get(OFFSET) {
+        let group = position.get(GROUP).and_then(Json::as_str).unwrap_or(SHARED_GROUP);
+        previous_group = (settings.is_default_group && group != settings.group).then(|| group.to_owned());
+        if settings.is_alone() || previous_group.is_some() {
+            settings.start.clone_from(id);
+        }
     }
     let nodes = Nodes::new(settings.access.clone(), output.guard());
     let (under_way, acknowledged) = Default::default();
-    reconnect(Reader { nodes, settings, output, schemas: Schemas::new(), under_way, acknowledged }).await
+    reconnect(Reader { nodes, settings, output, schemas: Schemas::new(), under_way, acknowledged, previous_group })
+        .await
 }
 
 impl Session for Reader {
@@ -127,6 +137,11 @@ impl Session for Reader {
 
 impl Reader {
     async fn create_group(&mut self) -> Result<(), DataError> {
+        if let Some(previous) = &self.previous_group {
+            // The stored offset is that of one task. Others may not have written all entries before it.
+            self.settings.start = before_pending(&mut self.nodes, &self.settings, previous).await?;
+            self.previous_group = None;
+        }
         let StreamSettings { stream, group, start, .. } = &self.settings;
         let words = ["XGROUP", "CREATE", stream, group, start, "MKSTREAM"].map(str::as_bytes);
         match self.nodes.reply(stream, &words).await? {
@@ -156,9 +171,10 @@ impl Reader {
         Ok(last)
     }
 
-    async fn push(&mut self, Entry { id, fields, bytes, is_text }: Entry) -> Result<(), End> {
+    async fn push(&mut self, Entry { id, fields, bytes, fault }: Entry) -> Result<(), End> {
         let database = self.settings.access.database.to_string();
-        let position = [(OFFSET, &id), (NAME, &self.settings.stream), (DATABASE, &database)];
+        let position =
+            [(OFFSET, &id), (NAME, &self.settings.stream), (DATABASE, &database), (GROUP, &self.settings.group)];
         let position: SourceKey = position.map(|(name, value)| (name.to_owned(), Json::String(value.clone()))).into();
         if self.settings.waits_for_topic {
             self.under_way.push_back(id.clone());
@@ -172,10 +188,10 @@ impl Reader {
             warnings::REDIS_DELETED.report(&self.settings.stream);
             return Ok(());
         };
-        if !is_text {
+        if let Some(fault) = fault {
             self.output.send().await?;
             let refused =
-                refuse_binary(&format!("entry {id} of stream {}", self.settings.stream), self.settings.is_tolerant);
+                refuse(&format!("entry {id} of stream {} {fault}", self.settings.stream), self.settings.is_tolerant);
             refused.inspect_err(|_| self.output.need_user())?;
             return Ok(self.output.pass(position).await?);
         }
@@ -233,7 +249,7 @@ fn entry(reply: Reply) -> Option<Entry> {
     let id = String::from_utf8_lossy(&id).into_owned();
     let is_text = is_text(&fields);
     let fields = match fields {
-        Reply::Nil => return Some(Entry { id, fields: None, bytes: 0, is_text }),
+        Reply::Nil => return Some(Entry { id, fields: None, bytes: 0, fault: None }),
         Reply::Array(fields) => fields,
         _ => return None,
     };
@@ -249,17 +265,15 @@ fn entry(reply: Reply) -> Option<Entry> {
             })
             .collect::<Option<_>>()?;
     let bytes = texts.iter().map(String::len).sum();
-    // A name may occur twice. A map has each once, with the last value.
-    let (mut fields, mut places) = (Vec::<(String, String)>::new(), BTreeMap::new());
     let mut texts = texts.into_iter();
-    while let (Some(name), Some(value)) = (texts.next(), texts.next()) {
-        let place = *places.entry(name.clone()).or_insert(fields.len());
-        match fields.get_mut(place) {
-            Some((_, known)) => *known = value,
-            None => fields.push((name, value)),
-        }
-    }
-    Some(Entry { id, fields: Some(fields), bytes, is_text })
+    let fields: Vec<(String, String)> = std::iter::from_fn(|| texts.next().zip(texts.next())).collect();
+    let names: BTreeSet<&String> = fields.iter().map(|(name, _)| name).collect();
+    let fault = if is_text {
+        (names.len() < fields.len()).then_some("has several fields with the same name")
+    } else {
+        Some(BINARY)
+    };
+    Some(Entry { id, fields: Some(fields), bytes, fault })
 }
 
 #[cfg(test)]
@@ -272,10 +286,15 @@ mod tests {
         let fields = Reply::Array(["a", "1", "b", "2", "a", "3"].map(text).into());
         let both = vec![Reply::Array(vec![text("1-0"), fields]), Reply::Array(vec![text("2-0"), Reply::Nil])];
         let reply = Reply::Array(vec![Reply::Array(vec![text("s"), Reply::Array(both)])]);
-        let fields = [("a", "3"), ("b", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let fields = [("a", "1"), ("b", "2"), ("a", "3")].map(|(name, value)| (name.to_owned(), value.to_owned()));
         let expected = vec![
-            Entry { id: "1-0".to_owned(), fields: Some(fields.into()), bytes: 6, is_text: true },
-            Entry { id: "2-0".to_owned(), fields: None, bytes: 0, is_text: true },
+            Entry {
+                id: "1-0".to_owned(),
+                fields: Some(fields.into()),
+                bytes: 6,
+                fault: Some("has several fields with the same name"),
+            },
+            Entry { id: "2-0".to_owned(), fields: None, bytes: 0, fault: None },
         ];
         assert_eq!(entries(reply), Some(expected));
         assert_eq!(entries(Reply::Nil), Some(Vec::new()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_connect_api::connector::{Plugin as _, SinkRecord, SourceKey, SourceTask as _};
 use ottla_connect_api::converters::JsonConverter;
-use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
+use ottla_connect_api::data::{Data, Logical, Record, Schema, Type, Value};
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
 
@@ -50,12 +50,12 @@ fn each_type_has_its_commands() {
     for (kind, record, written, deleted) in [
         ("STRING", record(k.clone(), v.clone()), "SET t:k v", "DEL t:k"),
         ("JSON", record(k.clone(), v.clone()), "JSON.SET t:k $ v", "DEL t:k"),
-        ("HASH", record(k.clone(), object.clone()), "HSET t:k a 1 b null", "DEL t:k"),
-        ("STREAM", record(k.clone(), object.clone()), "XADD t * a 1 b null", ""),
+        ("HASH", record(k.clone(), object.clone()), "HSET t:k a 1 HDEL t:k b", "DEL t:k"),
+        ("STREAM", record(k.clone(), object.clone()), "XADD t * a 1", ""),
         ("LIST", record(k.clone(), v.clone()), "RPUSH t k", "LREM t 0 k"),
         ("SET", record(k.clone(), v.clone()), "SADD t k", "SREM t k"),
         ("ZSET", record(k.clone(), number(1.5)), "ZADD t 1.5 k", "ZREM t k"),
-        ("TIMESERIES", record(time, number(2.0)), "TS.ADD t 9 2", ""),
+        ("TIMESERIES", record(time, number(2.0)), "TS.ADD t 9 2", "TS.DEL t 9 9"),
     ] {
         assert_eq!(words(&[("redis.type", kind)], &record), Ok(written.to_owned()));
         let tombstone = Record { value: Data::NULL, ..record };
@@ -66,14 +66,22 @@ fn each_type_has_its_commands() {
 }
 
 #[test]
-fn fields_of_a_struct_are_texts_with_their_defaults() {
+fn fields_keep_nulls_milliseconds_and_structure() {
     let with_default = Schema { default: Some(Value::Int32(7)), ..Schema::new(Type::Int32).optional() };
-    let fields = vec![field("a", with_default), field("b", Schema::new(Type::String).optional())];
-    let value = Data {
-        schema: Some(Schema::new(Type::Struct(fields)).into()),
-        value: Value::Struct(vec![Value::Null, Value::String("x".to_owned())]),
-    };
-    assert_eq!(words(&[("redis.type", "HASH")], &record(text("k"), value)), Ok("HSET t:k a 7 b x".to_owned()));
+    let fields = vec![
+        field("a", with_default),
+        field("at", Logical::Timestamp.schema()),
+        field("tags", Schema::new(Type::Array(Schema::new(Type::String).into()))),
+        field("body", Schema::new(Type::String)),
+    ];
+    let (tags, body) = (Value::Array(vec![text("x, y").value]), text(crate::unavailable::PLACEHOLDER).value);
+    let schema = Some(Schema::new(Type::Struct(fields)).into());
+    let value = Data { schema, value: Value::Struct(vec![Value::Null, Value::Int64(5), tags, body]) };
+    let row = record(text("k"), value.clone());
+    let expected = r#"HSET t:k at 1970-01-01T00:00:00.005Z tags ["x, y"] HDEL t:k a"#;
+    assert_eq!(words(&[("redis.type", "HASH")], &row).as_deref(), Ok(expected));
+    assert!(words(&[("redis.type", "JSON")], &row).unwrap_err().contains("column body"));
+    assert!(words(&[("redis.type", "STRING")], &record(value, text("v"))).unwrap_err().contains("milliseconds"));
 }
 
 #[test]
@@ -97,6 +105,7 @@ fn records_that_do_not_fit_are_refused() {
         ("HASH", struct_less.clone(), "not an object"),
         ("HASH", record(text("k"), Data { schema: None, value: Value::Map(Vec::new()) }), "no fields"),
         ("ZSET", struct_less.clone(), "not a number"),
+        ("ZSET", record(text("k"), Data { schema: None, value: Value::Int64((1 << 53) + 1) }), "cannot hold"),
         ("TIMESERIES", struct_less, "must be an integer"),
         ("SET", record(Data::NULL, text("v")), "type null"),
     ] {
@@ -218,7 +227,7 @@ fn a_node_that_the_worker_does_not_allow_is_not_used() {
 }
 
 #[test]
-fn a_sample_that_comes_again_is_no_error() {
+fn only_an_equal_sample_is_discarded() {
     Runtime::new(2).unwrap().block_on(async {
         let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let uri = format!("redis://{}", listener.local_addr().unwrap());
@@ -226,9 +235,14 @@ fn a_sample_that_comes_again_is_no_error() {
         let [time, sample] = [Value::Int64(9), Value::Float64(2.0)].map(|value| Data { schema: None, value });
         let records = vec![SinkRecord { record: record(time, sample), partition: 0, offset: 0 }];
         let cause = "TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode";
-        let answers = ["+OK\r\n", &format!("-{cause}\r\n")];
-        let (written, _connection) = tokio::join!(task.put(batch(records)), serve(&listener, &answers));
-        assert_eq!(written.unwrap().rejected, []);
+        let known = format!("-ERR {cause}\r\n");
+        let answers = ["+OK\r\n", &known, "*1\r\n*2\r\n:9\r\n+2\r\n", &known, "*1\r\n*2\r\n:9\r\n+3\r\n"];
+        let write = async {
+            for rejected in [0, 1] {
+                assert_eq!(task.put(batch(records.clone())).await.unwrap().rejected.len(), rejected);
+            }
+        };
+        tokio::join!(write, serve(&listener, &answers));
     });
 }
 

@@ -1,4 +1,4 @@
-//! Redis stores bytes, and the records of its sources have strings. Data that is not UTF-8 is skipped or refused.
+//! Redis stores bytes, and the records of its sources have strings. Data that a record cannot hold is refused.
 
 use ottla_connect_api::DataError;
 
@@ -14,20 +14,17 @@ pub(super) fn is_text(reply: &Reply) -> bool {
     }
 }
 
-/// Logs that the caller skips a key or stream entry that is not UTF-8.
-pub(super) fn log_binary(item: &str) {
-    tracing::error!(item, "skipped Redis data that is not valid UTF-8");
-    warnings::RECORD_SKIPPED.report("");
-}
+/// Why a record cannot hold binary data.
+pub(super) const BINARY: &str = "has data that is not valid UTF-8";
 
-/// Fails for a stream entry that is not UTF-8. With `errors.tolerance=all` it logs that the caller skips it.
-pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), DataError> {
+/// Fails for a key or an entry that a record cannot hold. With `errors.tolerance=all` it reports that the caller skips it.
+pub(super) fn refuse(cause: &str, is_tolerant: bool) -> Result<(), DataError> {
     if is_tolerant {
-        log_binary(item);
+        tracing::error!(cause, "skipped Redis data that a record cannot hold");
+        warnings::RECORD_SKIPPED.report("");
         return Ok(());
     }
     Err(DataError::needs_operator(format!(
-        "{item} has data that is not valid UTF-8, which a record cannot hold. With errors.tolerance=all it is skipped, \
-         and is lost to the topic"
+        "{cause}. With errors.tolerance=all it is skipped, and is lost to the topic"
     )))
 }

@@ -7,8 +7,7 @@ use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_env::time;
 
 use super::connection::{Connection, Reply, command, error, refusal};
-use super::text::{is_text, log_binary};
-use crate::warnings;
+use super::text::{BINARY, is_text, refuse};
 
 /// A key in Redis.
 pub(super) type Key = Vec<u8>;
@@ -20,6 +19,7 @@ const FIELDS: [&str; 9] = ["key", "ttl", "type", "hash", "string", "json", "list
 #[derive(Debug)]
 pub(super) struct Values {
     topic: String,
+    is_tolerant: bool,
     text: Arc<Schema>,
     value: Arc<Schema>,
 }
@@ -77,7 +77,7 @@ fn value(field: &str, reply: &Reply) -> Option<Value> {
 }
 
 impl Values {
-    pub(super) fn new(topic: String) -> Self {
+    pub(super) fn new(topic: String, is_tolerant: bool) -> Self {
         let text = || Arc::new(Schema::new(Type::String));
         let list = || Schema::new(Type::Array(text()));
         let schema = |name: &str| match name {
@@ -90,7 +90,7 @@ impl Values {
         };
         let fields = FIELDS.map(|name| Field { name: name.to_owned(), schema: Arc::new(schema(name)) });
         let value = Schema::new(Type::Struct(fields.into())).named("com.redis.kafka.connect.keys.Value");
-        Self { topic, text: text(), value: Arc::new(value) }
+        Self { topic, is_tolerant, text: text(), value: Arc::new(value) }
     }
 
     /// Reads keys, and makes a record of each. One that is gone has no value.
@@ -118,8 +118,7 @@ impl Values {
         for ((key, (ttl, kind)), query) in keys.iter().zip(heads).zip(queries) {
             let reply = query.and_then(|_| replies.next());
             let (Ok(name), true) = (str::from_utf8(key), reply.as_ref().is_none_or(is_text)) else {
-                // A failed task would lose the notifications of all other keys.
-                log_binary(&format!("key {}", key.escape_ascii()));
+                self.refuse(key, BINARY)?;
                 continue;
             };
             let mut found = None;
@@ -128,11 +127,16 @@ impl Values {
                 let Some(value) = reply.and_then(|reply| value(field, &reply)) else { continue };
                 found = Some((field, value));
             } else if !matches!(kind.as_str(), "none" | "") {
-                warnings::REDIS_TYPE.report(&kind);
+                self.refuse(key, &format!("has the unsupported type {kind}"))?;
+                continue;
             }
             records.push(self.record(name.to_owned(), ttl, kind, found));
         }
         Ok(records)
+    }
+
+    fn refuse(&self, key: &[u8], cause: &str) -> Result<(), DataError> {
+        refuse(&format!("key {} {cause}; exclude it with redis.keys.pattern", key.escape_ascii()), self.is_tolerant)
     }
 
     fn record(&self, key: String, ttl: i64, kind: String, found: Option<(&str, Value)>) -> Record {

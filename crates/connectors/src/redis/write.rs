@@ -1,14 +1,18 @@
 //! [`commands`]: what a record does to a Redis server.
 
+use std::sync::Arc;
+
 use ottla_connect_api::DataError;
 use ottla_connect_api::converters::JsonConverter;
-use ottla_connect_api::data::{Data, Field, Logical, Record, Schema, Type, Value, java_text};
+use ottla_connect_api::data::{Data, Logical, Moment, Record, Schema, Type, Value, java_text};
 use redis::Cmd;
 use redis::cluster_routing::Slot;
 
 use super::connection::command;
 use super::properties::TTL;
 use super::settings::{Kind, Target};
+use crate::database::precision::Precision;
+use crate::unavailable;
 
 /// The commands of a record.
 #[derive(Debug)]
@@ -16,6 +20,15 @@ pub(super) struct Commands {
     pub(super) list: Vec<Cmd>,
     /// The slot of their key in a Redis Cluster.
     pub(super) slot: Slot,
+    /// The sample that they add to a time series.
+    pub(super) sample: Option<Sample>,
+}
+
+#[derive(Debug)]
+pub(super) struct Sample {
+    pub(super) series: Vec<u8>,
+    pub(super) time: String,
+    pub(super) value: f64,
 }
 
 /// Makes the commands of a record. `None` if it changes nothing.
@@ -32,25 +45,60 @@ pub(super) fn commands(target: &Target, json: &JsonConverter, record: &Record) -
             Kind::List => command(&[b"LREM", &key, b"0", &member(record)?]),
             Kind::Set => command(&[b"SREM", &key, &member(record)?]),
             Kind::SortedSet => command(&[b"ZREM", &key, &member(record)?]),
-            Kind::Stream | Kind::TimeSeries => return Ok(None),
+            Kind::TimeSeries => {
+                let time = time(&record.key)?.to_string();
+                command(&[b"TS.DEL", &key, time.as_bytes(), time.as_bytes()])
+            }
+            Kind::Stream => return Ok(None),
         };
-        return Ok(Some(Commands { list: vec![removal], slot }));
+        return Ok(Some(Commands { list: vec![removal], slot, sample: None }));
     }
-    let write = match target.kind {
-        Kind::Hash => with_fields(&[b"HSET", &key], value)?,
-        Kind::Stream => with_fields(&[b"XADD", &key, b"*"], value)?,
-        Kind::Json => command(&[b"JSON.SET", &key, b"$", &document(json, value)?]),
-        Kind::Text => command(&[b"SET", &key, plain("value", value)?]),
-        Kind::List => command(&[b"RPUSH", &key, &member(record)?]),
-        Kind::Set => command(&[b"SADD", &key, &member(record)?]),
-        Kind::SortedSet => command(&[b"ZADD", &key, number(value)?.to_string().as_bytes(), &member(record)?]),
-        Kind::TimeSeries => {
-            let (time, sample) = (time(&record.key)?.to_string(), number(value)?.to_string());
-            command(&[b"TS.ADD", &key, time.as_bytes(), sample.as_bytes()])
+    let (mut list, mut sample) = (Vec::new(), None);
+    match target.kind {
+        Kind::Hash => {
+            let (mut set, mut nulls) = (command(&[b"HSET", &key]), None::<Cmd>);
+            for_fields(value, |name, schema, value| {
+                if *value == Value::Null {
+                    nulls.get_or_insert_with(|| command(&[b"HDEL", &key])).arg(name);
+                } else if !unavailable::is_placeholder(value) {
+                    set.arg(name).arg(field_text(json, schema, value)?);
+                }
+                Ok(())
+            })?;
+            list.extend(Some(set).filter(|set| set.args_iter().len() > 2).into_iter().chain(nulls));
         }
-    };
-    let expiry = ttl(record).or(target.ttl).map(|seconds| command(&[b"EXPIRE", &key, seconds.to_string().as_bytes()]));
-    Ok(Some(Commands { list: std::iter::once(write).chain(expiry).collect(), slot }))
+        Kind::Stream => {
+            let mut add = command(&[b"XADD", &key, b"*"]);
+            for_fields(value, |name, schema, value| {
+                if *value != Value::Null {
+                    add.arg(name).arg(field_text(json, schema, value)?);
+                }
+                Ok(())
+            })?;
+            if add.args_iter().len() == 3 {
+                return Err(DataError::new("all fields of the record are null, but a stream entry requires a value"));
+            }
+            list.push(add);
+        }
+        Kind::Json => {
+            unavailable::check(record)?;
+            list.push(command(&[b"JSON.SET", &key, b"$", &document(json, value)?]));
+        }
+        Kind::Text => list.push(command(&[b"SET", &key, plain("value", value)?])),
+        Kind::List => list.push(command(&[b"RPUSH", &key, &member(record)?])),
+        Kind::Set => list.push(command(&[b"SADD", &key, &member(record)?])),
+        Kind::SortedSet => {
+            list.push(command(&[b"ZADD", &key, number(value)?.to_string().as_bytes(), &member(record)?]))
+        }
+        Kind::TimeSeries => {
+            let (time, value) = (time(&record.key)?.to_string(), number(value)?);
+            list.push(command(&[b"TS.ADD", &key, time.as_bytes(), value.to_string().as_bytes()]));
+            sample = Some((time, value));
+        }
+    }
+    list.extend(ttl(record).or(target.ttl).map(|seconds| command(&[b"EXPIRE", &key, seconds.to_string().as_bytes()])));
+    let sample = sample.map(|(time, value)| Sample { series: key, time, value });
+    Ok((!list.is_empty()).then_some(Commands { list, slot, sample }))
 }
 
 /// The key in Redis: of the collection, or of the record.
@@ -61,6 +109,11 @@ fn target_key(target: &Target, record: &Record) -> Result<Vec<u8>, DataError> {
     }
     let key = match &record.key.value {
         Value::Null => return Err(DataError::new("the record has no key to build the Redis key from")),
+        key if loses_milliseconds(record.key.schema.as_deref(), key) => {
+            let cause = "the Redis key would lack the milliseconds of a time in the record's key; convert it to a \
+                         string with TimestampConverter";
+            return Err(DataError::new(cause));
+        }
         key => text(record.key.schema.as_deref(), key),
     };
     let begin =
@@ -74,6 +127,31 @@ fn text(schema: Option<&Schema>, value: &Value) -> Vec<u8> {
         Value::Bytes(bytes) if schema.is_none_or(|schema| schema.logical().is_none()) => bytes.to_vec(),
         value => java_text(schema, value).into_bytes(),
     }
+}
+
+/// Whether [`text`] drops a part of a time.
+fn loses_milliseconds(schema: Option<&Schema>, value: &Value) -> bool {
+    let Some(schema) = schema else { return false };
+    match value {
+        Value::Int32(ms) => ms % 1_000 != 0 && schema.logical() == Some(Logical::Time),
+        Value::Int64(ms) => ms % 1_000 != 0 && schema.logical() == Some(Logical::Timestamp),
+        Value::Struct(values) => {
+            schema.fields().iter().zip(values).any(|(field, value)| loses_milliseconds(Some(&field.schema), value))
+        }
+        _ => false,
+    }
+}
+
+/// The value of a field. Java's texts of times lack milliseconds, and those of nested values are ambiguous.
+fn field_text(json: &JsonConverter, schema: Option<&Arc<Schema>>, value: &Value) -> Result<Vec<u8>, DataError> {
+    Ok(match (schema.and_then(|schema| schema.logical()), value) {
+        (Some(Logical::Time), Value::Int32(ms)) => Moment::from_ms((*ms).into()).time().into_bytes(),
+        (Some(Logical::Timestamp), Value::Int64(ms)) => Moment::from_ms(*ms).to_string().into_bytes(),
+        (_, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => {
+            json.write(&Data { schema: schema.cloned(), value: value.clone() })?.unwrap_or_default()
+        }
+        _ => text(schema.map(Arc::as_ref), value),
+    })
 }
 
 /// A text or bytes, as they are.
@@ -112,6 +190,9 @@ fn number(data: &Data) -> Result<f64, DataError> {
         Value::Bytes(_) if is_decimal => java_text(data.schema.as_deref(), &data.value).parse().ok(),
         _ => None,
     };
+    if number.is_some() && !Precision::Float64.keeps(data.schema.as_deref(), &data.value) {
+        return Err(DataError::new("Redis stores a double, which cannot hold the record's value; round it with Cast"));
+    }
     number.ok_or_else(|| DataError::new("the record's value is not a number"))
 }
 
@@ -126,46 +207,28 @@ fn time(key: &Data) -> Result<i64, DataError> {
     }
 }
 
-/// Adds the fields of an object to a command.
-fn with_fields(words: &[&[u8]], data: &Data) -> Result<Cmd, DataError> {
-    let fields = fields(data)?;
-    if fields.is_empty() {
-        return Err(DataError::new("the record's value has no fields"));
-    }
-    let fields = fields.iter().flat_map(|(name, value)| [name.as_slice(), value.as_slice()]);
-    Ok(command(&words.iter().copied().chain(fields).collect::<Vec<_>>()))
-}
-
-/// Names and values.
-type Fields = Vec<(Vec<u8>, Vec<u8>)>;
-
-fn fields(data: &Data) -> Result<Fields, DataError> {
+/// Visits the name, schema and value of each field of an object.
+fn for_fields(
+    data: &Data,
+    mut visit: impl FnMut(&[u8], Option<&Arc<Schema>>, &Value) -> Result<(), DataError>,
+) -> Result<(), DataError> {
     match (&data.value, data.schema.as_deref().map(|schema| &schema.kind)) {
-        (Value::Struct(values), Some(Type::Struct(fields))) => Ok(fields
-            .iter()
-            .zip(values)
-            .map(|(field, value)| (field.name.clone().into_bytes(), member_text(field, value)))
-            .collect()),
-        (Value::Map(entries), kind) => {
+        (Value::Struct(values), Some(Type::Struct(fields))) if !values.is_empty() => {
+            fields.iter().zip(values).try_for_each(|(field, value)| {
+                let default =
+                    field.schema.default.as_ref().filter(|_| !field.schema.is_optional && *value == Value::Null);
+                visit(field.name.as_bytes(), Some(&field.schema), default.unwrap_or(value))
+            })
+        }
+        (Value::Map(entries), kind) if !entries.is_empty() => {
             let (keys, values) = match kind {
-                Some(Type::Map(keys, values)) => (Some(&**keys), Some(&**values)),
+                Some(Type::Map(keys, values)) => (Some(&**keys), Some(values)),
                 _ => (None, None),
             };
-            Ok(entries.iter().map(|(key, value)| (text(keys, key), text(values, value))).collect())
+            entries.iter().try_for_each(|(key, value)| visit(&text(keys, key), values, value))
         }
+        (Value::Struct(_) | Value::Map(_), _) => Err(DataError::new("the record's value has no fields")),
         _ => Err(DataError::new("the record's value is not an object with fields")),
-    }
-}
-
-/// The value of a field of a struct. Null is an empty text, unless the schema has a default.
-fn member_text(field: &Field, value: &Value) -> Vec<u8> {
-    let value = match (value, &field.schema.default) {
-        (Value::Null, Some(default)) => default,
-        (value, _) => value,
-    };
-    match value {
-        Value::Null => Vec::new(),
-        value => text(Some(&field.schema), value),
     }
 }
 
