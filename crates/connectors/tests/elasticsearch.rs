@@ -125,13 +125,19 @@ async fn a_data_stream_discards_only_equal_documents(node: &Node, worker: &RestW
     assert!(worker.failure("events").await.contains("key.ignore=true"));
 }
 
-async fn nulls_digits_and_deletes_are_kept(node: &Node, server: &OpenSearch, worker: &RestWorker, sink: &[(&str, &str)]) {
+async fn nulls_digits_and_deletes_are_kept(
+    node: &Node,
+    server: &OpenSearch,
+    worker: &RestWorker,
+    sink: &[(&str, &str)],
+) {
     let decimal = "org.apache.kafka.connect.data.Decimal";
     let fields = json!([
         {"field": "n", "type": "int32", "optional": true, "default": 7},
         {"field": "price", "type": "bytes", "name": decimal, "parameters": {"scale": "2"}},
     ]);
-    let record = json!({"schema": {"type": "struct", "fields": fields}, "payload": {"n": null, "price": "f/////////8="}});
+    let record =
+        json!({"schema": {"type": "struct", "fields": fields}, "payload": {"n": null, "price": "f/////////8="}});
     send(node, "exact", 0, Some(&record.to_string())).await;
     let own = [
         ("topics", "exact"),
@@ -141,7 +147,8 @@ async fn nulls_digits_and_deletes_are_kept(node: &Node, server: &OpenSearch, wor
     ];
     worker.put("exact", sink, &own).await;
     worker.commits("exact", 1).await;
-    let query = json!({"query": {"bool": {"must": {"range": {"price": {"gt": 9e16}}}, "must_not": {"term": {"n": 7}}}}});
+    let query =
+        json!({"query": {"bool": {"must": {"range": {"price": {"gt": 9e16}}}, "must_not": {"term": {"n": 7}}}}});
     assert_eq!(server.search("exact", &query).await[0]["_source"], json!({"n": null, "price": "92233720368547758.07"}));
     send(node, "exact", 0, None).await;
     worker.commits("exact", 2).await;

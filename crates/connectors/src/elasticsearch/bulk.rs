@@ -117,7 +117,8 @@ async fn is_harmless(
     // A data stream has no versions, so only the stored document shows whether another record has the same key.
     let Some((id, document)) = operation.created() else { return Ok(false) };
     let request = json!({ "docs": [{ "_index": index, "_id": id }] }).to_string().into_bytes();
-    let answer: Json = serde_json::from_slice(&client.expect(Method::POST, "/_mget", request).await?).unwrap_or_default();
+    let answer: Json =
+        serde_json::from_slice(&client.expect(Method::POST, "/_mget", request).await?).unwrap_or_default();
     match answer.pointer("/docs/0/error") {
         Some(error) => Err(DataError::new(format!("{conflict}; the stored document cannot be read: {error}"))),
         None => Ok(answer.pointer("/docs/0/_source") == Some(&document)),

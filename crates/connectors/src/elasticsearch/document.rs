@@ -57,7 +57,8 @@ fn listed(entries: Vec<(Value, Value)>) -> Vec<Value> {
 fn logical(schema: &Schema, value: Value) -> Result<Value, DataError> {
     Ok(match (schema.logical(), value) {
         (Some(Logical::Decimal { scale }), Value::Bytes(bytes)) => {
-            let number = Decimal::from_bytes(&bytes, scale).ok_or_else(|| DataError::new("a decimal number is too long"))?;
+            let number =
+                Decimal::from_bytes(&bytes, scale).ok_or_else(|| DataError::new("a decimal number is too long"))?;
             let text = number.to_string();
             // The server parses numbers as doubles, but keeps a string as it is and also indexes it in a numeric field.
             match text.parse() {
@@ -73,7 +74,8 @@ fn logical(schema: &Schema, value: Value) -> Result<Value, DataError> {
 /// Whether the shortest form of a double has the value of a decimal.
 fn prints_as(double: f64, number: &Decimal) -> bool {
     number.precision() <= f64::DIGITS as usize && double.is_normal()
-        || Decimal::parse(&format!("{double:e}")).and_then(|printed| printed.with_scale(number.scale())).as_ref() == Some(number)
+        || Decimal::parse(&format!("{double:e}")).and_then(|printed| printed.with_scale(number.scale())).as_ref()
+            == Some(number)
 }
 
 /// The member of a map, by its name.
@@ -105,7 +107,10 @@ mod tests {
             field("price", Logical::Decimal { scale: 2 }.schema()),
             field("day", Logical::Date.schema()),
             field("tags", Schema::new(map)),
-            field("note", Schema { default: Some(Value::String("new".to_owned())), ..Schema::new(Type::String).optional() }),
+            field(
+                "note",
+                Schema { default: Some(Value::String("new".to_owned())), ..Schema::new(Type::String).optional() },
+            ),
         ]));
         let tags = Value::Map(vec![(Value::String("a".to_owned()), Value::Int32(1))]);
         let value =

@@ -117,7 +117,9 @@ pub(super) fn operation(
     }
     let style = Style { ignores_schema: documents.ignores_schema(&record.topic), compact_maps: documents.compact_maps };
     let mut value = plain(style, record.value.schema.as_deref(), record.value.value)?;
-    if documents.updates && let Value::Map(members) = &mut value {
+    if documents.updates
+        && let Value::Map(members) = &mut value
+    {
         members.retain(|(_, value)| !unavailable::is_placeholder(value));
     }
     add_timestamp(documents, &mut value, record.timestamp_ms)?;

@@ -207,7 +207,8 @@ impl Sink for ElasticsearchTask {
                 (self.indexes, self.cached_since) = (Indexes::default(), Instant::now());
                 self.generations.expire();
             }
-            let origins: Vec<_> = runs.iter().flat_map(|run| std::iter::repeat_n((run, first_source(run)), run.records)).collect();
+            let origins: Vec<_> =
+                runs.iter().flat_map(|run| std::iter::repeat_n((run, first_source(run)), run.records)).collect();
             for (place, record) in records.into_iter().enumerate() {
                 self.add(record, origins.get(place).copied()).await?;
                 if self.is_full() {

@@ -12,7 +12,10 @@ use super::operation::Operation;
 pub(super) enum Verdict {
     Written,
     /// The index, which can be one of a data stream, has another version of the document.
-    Conflict { cause: String, index: String },
+    Conflict {
+        cause: String,
+        index: String,
+    },
     /// The error can concern the document or the whole index. See [`attribute`].
     Ambiguous(String),
     Failed(DataError),
@@ -95,7 +98,8 @@ fn verdict((action, item): (&String, &Json)) -> Verdict {
         cause = error.get("caused_by");
     }
     let text = format!("{}: {}", types.first().unwrap_or(&"error"), reasons.join(": "));
-    let is_argument = |reason: &&str| INVALID_ARGUMENT.iter().any(|(begin, part)| reason.starts_with(begin) && reason.contains(part));
+    let is_argument =
+        |reason: &&str| INVALID_ARGUMENT.iter().any(|(begin, part)| reason.starts_with(begin) && reason.contains(part));
     let is_of_mapping = reasons.first().is_some_and(|reason| reason.starts_with(INVALID_MAPPING));
     let is_invalid = types.iter().any(|name| INVALID_DOCUMENT.contains(name))
     || types.contains(&"illegal_argument_exception") && reasons.iter().any(is_argument)
@@ -103,7 +107,9 @@ fn verdict((action, item): (&String, &Json)) -> Verdict {
     || status == 400 && error.pointer("/header/processor_type").is_some();
     match status {
         429 | 502..=504 => Verdict::Failed(DataError::retriable(text)),
-        _ if types.contains(&CONFLICT) => Verdict::Conflict { cause: text, index: error["index"].as_str().unwrap_or_default().to_owned() },
+        _ if types.contains(&CONFLICT) => {
+            Verdict::Conflict { cause: text, index: error["index"].as_str().unwrap_or_default().to_owned() }
+        }
         _ if is_invalid && !is_of_mapping => Verdict::Failed(DataError::invalid_record(text)),
         400 if types.iter().any(|name| AMBIGUOUS.contains(name)) => Verdict::Ambiguous(text),
         _ => Verdict::Failed(DataError::new(text)),
@@ -146,7 +152,10 @@ mod tests {
         let expected = [
             Verdict::Written,
             Verdict::Written,
-            Verdict::Conflict { cause: "version_conflict_engine_exception: [3]: newer".to_owned(), index: "a".to_owned() },
+            Verdict::Conflict {
+                cause: "version_conflict_engine_exception: [3]: newer".to_owned(),
+                index: "a".to_owned(),
+            },
             Verdict::Failed(DataError::invalid_record(malformed)),
             Verdict::Failed(DataError::retriable("es_rejected_execution_exception: queue is full")),
             Verdict::Failed(DataError::new("index_not_found_exception: no such index [a]")),
