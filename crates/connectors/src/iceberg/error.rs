@@ -9,6 +9,8 @@ use super::data::file::FileError;
 #[derive(Debug)]
 pub(super) enum TableError {
     Failed(DataError),
+    /// The task must not restart by itself. The error names the table.
+    Permanent(DataError),
     /// Another task has written records of the same partitions, or the table has been replaced.
     Overtaken(String),
     /// A retriable error has discarded the rows of a file, so the worker must read their records again.
@@ -49,6 +51,7 @@ impl TableError {
     pub(super) fn of(self, table: &TableName) -> Self {
         match self {
             Self::Failed(error) => Self::Failed(error.context(table)),
+            Self::Permanent(_) => self,
             Self::Overtaken(cause) => Self::Overtaken(format!("{table}: {cause}")),
             Self::RowsLost(error) => Self::RowsLost(error.context(table)),
         }

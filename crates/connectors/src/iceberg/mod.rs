@@ -31,6 +31,7 @@ use ottla_connect_api::config::{Config, ConfigKey, ConfigType, InvalidConfig, Un
 use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Plugin};
 use ottla_connect_api::sink::Sink;
 
+use crate::database::conversions::removed_values;
 use settings::{Settings, TASK};
 use sink::IcebergTask;
 
@@ -77,7 +78,7 @@ impl Plugin for IcebergSink {
     fn check(&self, config: &Config) -> Vec<InvalidConfig> {
         // Single values that are wrong are reported already.
         let is_complete = config.check(self.properties()).is_empty();
-        Settings::new(config).err().filter(|_| is_complete).into_iter().collect()
+        Settings::new(config).err().filter(|_| is_complete).into_iter().chain(removed_values(config)).collect()
     }
 
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {

@@ -10,13 +10,13 @@ use super::catalog::access::{Access, OAuth2};
 use super::catalog::hadoop::HadoopCatalog;
 use super::catalog::rest::{RestCatalog, RestOptions};
 use super::catalog::{Catalog, TableName};
-use super::data::convert::Rules;
 use super::data::options::WriteOptions;
 use super::files::{Files, Reach};
 use super::format::metadata::MAIN;
 use super::offsets::Ledger;
 use super::properties as keys;
 use super::routes::Routes;
+use crate::database::conversions::Conversions;
 
 /// Before the names of tables and their own properties.
 pub(super) const OF_TABLE: &str = "iceberg.table.";
@@ -42,7 +42,7 @@ pub(super) struct Settings {
     pub(super) evolves: bool,
     pub(super) forces_optional: bool,
     pub(super) ignores_case: bool,
-    pub(super) rules: Rules,
+    pub(super) conversions: Conversions,
     /// Whether a table may receive only some records of a topic.
     pub(super) is_routed: bool,
     pub(super) ledger: Ledger,
@@ -202,7 +202,7 @@ impl Settings {
             evolves: config.boolean(&keys::EVOLVE)?,
             forces_optional: config.boolean(&keys::FORCE_OPTIONAL)?,
             ignores_case: config.boolean(&keys::IGNORE_CASE)?,
-            rules: Rules::new(config)?,
+            conversions: Conversions::new(config)?,
             is_routed: config.0.get(keys::ROUTE_FIELD.name).is_some_and(|field| !field.trim().is_empty()),
             ledger: Ledger::new(&config.string(&keys::CONTROL_TOPIC)?, &group),
             interval: Duration::from_millis(number(&keys::INTERVAL)?.into()),

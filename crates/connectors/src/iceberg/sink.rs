@@ -167,6 +167,7 @@ impl IcebergTask {
     /// Goes back to what the tables have after a retriable error.
     async fn recover(&mut self, failure: TableError) -> Result<(), DataError> {
         let (cause, pause) = match failure {
+            TableError::Permanent(error) => return Err(error),
             TableError::Failed(error) if !error.is_retriable() => {
                 // A table or a permission can be restored, so the task restarts.
                 return Err(DataError::new(retry::obey_retry_after(&self.health, error).await.message));

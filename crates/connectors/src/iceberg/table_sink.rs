@@ -68,7 +68,7 @@ pub(super) struct TableSink {
 
 fn converter(settings: &Settings, name: &TableName, table: &Table) -> Result<Converter, TableError> {
     let evolves = settings.evolves.then_some(settings.forces_optional);
-    Ok(Converter::new(name.to_string(), &table.metadata, settings.ignores_case, evolves, settings.rules.clone())?)
+    Ok(Converter::new(name.to_string(), &table.metadata, settings.ignores_case, evolves, settings.conversions.clone())?)
 }
 
 /// Whether the table has a record below its offset `known`. Fails rather than guess.
@@ -204,6 +204,7 @@ impl TableSink {
             );
             return Ok(());
         }
+        self.converter.check_units(&record.record.value).map_err(TableError::Permanent)?;
         let row = self.row(catalog, settings, &record.record.value).await?;
         let partition = self.partitioner.partition(&row);
         let file = match self.open.get_mut(&partition) {

@@ -1,15 +1,13 @@
 //! [`Converter`]: makes rows of records. A row is a struct with a value for each column of the table.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use ottla_connect_api::DataError;
-use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::data::{Data, Schema as ConnectSchema, Type as ConnectType, Value};
 
 use super::scalar::{Misfit, is_exact, scalar};
 use super::{evolve, infer};
-use crate::database::conversions::{ALLOW_LOSS, Conversions, REPLACE_NULL};
+use crate::database::conversions::{Conversions, Loss};
 use crate::iceberg::format::edit::Edit;
 use crate::iceberg::format::metadata::Metadata;
 use crate::iceberg::format::name_mapping::Names;
@@ -21,30 +19,6 @@ const REMEDY: &str = "replace the column with one of a suitable type using ALTER
 
 const NO_COLUMN: &str = "the table has no column for the field: add it with ALTER TABLE or \
     iceberg.tables.evolve-schema-enabled=true, or remove the field with ReplaceField";
-
-/// The changes of values that the properties ask for.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Rules {
-    replaces_null: bool,
-    allows_loss: bool,
-    conversions: Conversions,
-}
-
-impl Rules {
-    pub(crate) fn new(config: &Config) -> Result<Self, InvalidConfig> {
-        let is_on = |key: ConfigKey| config.0.get(key.name).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
-        let conversions = Conversions::new(config)?;
-        Ok(Self { replaces_null: is_on(REPLACE_NULL), allows_loss: is_on(ALLOW_LOSS), conversions })
-    }
-
-    /// Rejects a value that would change, unless the properties accept that.
-    fn lose(&self, cause_and_remedy: impl Display) -> Result<(), DataError> {
-        if self.allows_loss {
-            return Ok(());
-        }
-        Err(DataError::new(format!("{cause_and_remedy}, or set {}=true to accept the loss", ALLOW_LOSS.name)))
-    }
-}
 
 /// Makes rows of records.
 #[derive(Debug)]
@@ -59,7 +33,7 @@ pub(crate) struct Converter {
     refused: Vec<Edit>,
     /// The table's name in messages.
     table: String,
-    rules: Rules,
+    conversions: Conversions,
 }
 
 /// What a record becomes.
@@ -76,7 +50,7 @@ impl Converter {
         table: &Metadata,
         ignores_case: bool,
         evolves: Option<bool>,
-        rules: Rules,
+        conversions: Conversions,
     ) -> Result<Self, DataError> {
         let names = Names::new(table, ignores_case)?;
         Ok(Self {
@@ -86,14 +60,21 @@ impl Converter {
             known: None,
             refused: Vec::new(),
             table: name,
-            rules,
+            conversions,
+        })
+    }
+
+    /// Fails if the time unit of a field has changed, and its column stores plain numbers.
+    pub(crate) fn check_units(&self, data: &Data) -> Result<(), DataError> {
+        self.conversions.check_units(&self.table, data.schema.as_ref(), |field| {
+            let column = self.names.place(None, field).and_then(|place| self.columns.get(place));
+            column.is_none_or(|column| matches!(column.kind, Type::Date | Type::Time | Type::Timestamp { .. }))
         })
     }
 
     /// # Errors
     /// When the record does not fit the table, which says why.
     pub(crate) fn convert(&mut self, data: &Data) -> Result<Converted, DataError> {
-        self.rules.conversions.observe(&self.table, data.schema.as_ref());
         if let (Some(forces_optional), Some(schema)) = (self.evolves, &data.schema) {
             let is_known = self.known.as_ref().is_some_and(|known| Arc::ptr_eq(known, schema) || known == schema);
             if !is_known {
@@ -227,7 +208,7 @@ impl Walk<'_> {
                 Some(_) => Err(DataError::new(NO_COLUMN).into()),
                 None => {
                     let cause = "an empty list or object has no column and does not show its type: add the column";
-                    Ok(self.converter.rules.lose(cause)?)
+                    Ok(self.converter.conversions.column(&self.converter.table, name).lose(cause)?)
                 }
             },
             // The columns for a schema were added before its first record.
@@ -248,22 +229,15 @@ impl Walk<'_> {
     }
 
     fn value(&mut self, column: &Field, schema: Option<&ConnectSchema>, value: &Value) -> Result<Value, FieldError> {
-        let rules = &self.converter.rules;
-        let value = match (value, schema) {
-            (Value::Null, Some(schema)) if rules.replaces_null || !schema.is_optional => {
-                schema.default.as_ref().unwrap_or(value)
-            }
-            _ => value,
-        };
-        if !rules.allows_loss && !matches!(value, Value::Null) && !is_exact(&column.kind, schema, value) {
+        let Converter { conversions, table, .. } = self.converter;
+        let to = conversions.column(table, &column.name);
+        let value = to.or_default(schema, value);
+        if !conversions.allows(Loss::Value) && !matches!(value, Value::Null) && !is_exact(&column.kind, schema, value) {
             if column.kind == Type::Float && self.evolves {
                 self.edits.push(Edit::Widen { id: column.id, kind: Type::Double });
                 return Ok(Value::Null);
             }
-            rules.lose(format_args!(
-                "a column of type {} cannot store the value exactly: {REMEDY}",
-                column.kind.name()
-            ))?;
+            to.lose(format_args!("a column of type {} cannot store the value exactly: {REMEDY}", column.kind.name()))?;
         }
         match (&column.kind, value) {
             (_, Value::Null) => Ok(Value::Null),
@@ -288,7 +262,7 @@ impl Walk<'_> {
                 Ok(Value::Map(converted))
             }
             (Type::String, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => {
-                let json = super::scalar::text(schema, value, rules.replaces_null)?;
+                let json = super::scalar::text(schema, value, conversions.replaces_null)?;
                 json.map(Value::String).ok_or_else(|| DataError::new("a value cannot be written as JSON").into())
             }
             (kind, _) => match scalar(kind, schema, value) {
@@ -329,7 +303,7 @@ mod tests {
                     { "type": "map", "key-id": 7, "key": "string", "value-id": 8, "value-required": false, "value": "long" } },
             ]},
         }));
-        Converter::new("t".to_owned(), &table.unwrap(), false, evolves, Rules::default()).unwrap()
+        Converter::new("t".to_owned(), &table.unwrap(), false, evolves, Conversions::default()).unwrap()
     }
 
     fn text(text: &str) -> Value {

@@ -39,7 +39,7 @@ fn a_value_that_would_change_is_rejected_unless_loss_is_allowed() {
         (Logical::Date.schema(), (Logical::Timestamp.schema(), Value::Int64(DAY_MS + 1)), "1970-01-02"),
         (Logical::Date.schema(), (Schema::new(Type::String), text("2026-03-04T15:30:00")), "2026-03-04"),
         (Schema::new(Type::Int32), (Schema::new(Type::String), text("00501")), "501"),
-        (Schema::new(Type::Int32).named("io.debezium.time.Date"), micros(5), "5"),
+        (Schema::new(Type::Int32), micros(5), "5"),
     ] {
         let error = store(column.clone(), value.clone(), ("errors.tolerance", "all")).unwrap_err();
         assert!(error.starts_with("shop.orders: v: ") && error.contains(LOSSY.0), "{error}");
@@ -62,6 +62,19 @@ fn a_value_that_fits_is_written_whatever_its_type() {
         let found = store(column, value, EVOLVE).unwrap();
         assert!(found.starts_with(stored), "{found}");
     }
+}
+
+#[test]
+fn a_column_of_numbers_does_not_mix_time_units() {
+    let directory = tempfile::tempdir().unwrap();
+    let row = |offset, name: &str| {
+        let fields = vec![field("at", Schema::new(Type::Int64).named(name))];
+        let schema = Some(Arc::new(Schema::new(Type::Struct(fields))));
+        record(0, offset, Data { schema, value: Value::Struct(vec![Value::Int64(1)]) })
+    };
+    let records = [row(0, "io.debezium.time.Timestamp"), row(1, "io.debezium.time.MicroTimestamp")];
+    let error = run(async { task(directory.path(), &[]).put(batch(records)).await.unwrap_err() });
+    assert!(!error.is_retriable() && error.cause().message.contains("column at"), "{error}");
 }
 
 #[test]
