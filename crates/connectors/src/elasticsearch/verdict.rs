@@ -33,8 +33,8 @@ const INVALID_DOCUMENT: [&str; 6] = [
 ];
 /// Begins the reason of a `mapper_parsing_exception` that concerns an index template instead of the document.
 const INVALID_MAPPING: &str = "Failed to parse mapping";
-/// The beginning and a part of each reason of an `illegal_argument_exception` that a document causes. The nodes also use
-/// that type for an alias without a write index, a missing pipeline and their limit of shards.
+/// The beginning and a part of each reason of an `illegal_argument_exception` that a document causes. The nodes also
+/// use that type for an alias without a write index, a missing pipeline and their limit of shards.
 const INVALID_ARGUMENT: [(&str, &str); 15] = [
     ("Document contains at least one immense term", ""),
     ("DocValuesField ", "is too large"),

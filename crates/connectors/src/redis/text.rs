@@ -17,7 +17,8 @@ pub(super) fn is_text(reply: &Reply) -> bool {
 /// Why a record cannot hold binary data.
 pub(super) const BINARY: &str = "has data that is not valid UTF-8";
 
-/// Fails for a key or an entry that a record cannot hold. With `errors.tolerance=all` it reports that the caller skips it.
+/// Fails for a key or an entry that a record cannot hold. With `errors.tolerance=all` it reports that the caller skips
+/// it.
 pub(super) fn refuse(cause: &str, is_tolerant: bool) -> Result<(), DataError> {
     if is_tolerant {
         tracing::error!(cause, "skipped Redis data that a record cannot hold");
