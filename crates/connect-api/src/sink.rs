@@ -39,7 +39,7 @@ use crate::{DataError, Health, Work};
 ///
 /// The worker commits the offsets of records after a flush, so each record is delivered at least once. A task that
 /// buffers records beyond a flush, for example to write them exactly once, provides its own [`Self::offsets`].
-/// After an error or a canceled call, the worker only calls [`Self::close`]. A restart creates a new task.
+/// After an error or a canceled call, the worker lets the task write nothing more, and calls [`Self::close`]. A restart creates a new task.
 pub trait Sink: Debug + Send {
     /// Receives what the worker provides for the task. The worker calls it once, when it has created the task.
     fn open(&mut self, context: &mut SinkContext) {
@@ -49,6 +49,11 @@ pub trait Sink: Debug + Send {
     fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult>;
     /// Writes the buffered records. The worker then commits their offsets.
     fn flush(&mut self) -> Work<'_, SinkResult>;
+    /// After an error of [`Self::put`], how many of the first records of its batch are written, as are those of all
+    /// earlier batches. The worker commits them, so that a restart does not repeat them. `None` commits nothing.
+    fn written_before_error(&self) -> Option<usize> {
+        None
+    }
     /// The longest time without records before the worker calls [`Self::put`] with an empty batch. With `None`, no
     /// batch is empty.
     fn idle_timeout(&self) -> Option<Duration> {
@@ -141,7 +146,8 @@ pub struct Progress {
     /// The records that the target system has rejected, each once. The worker skips them, writes them to the dead
     /// letter queue or fails the task, as `errors.tolerance` specifies.
     pub rejected: Vec<Errant>,
-    /// How many of the latest records a later call may still reject.
+    /// How many of the latest records a later call may still reject. If a rejection fails the task, the worker commits
+    /// only the records before both the rejected one and these.
     pub pending: usize,
     /// The offsets from which the worker must read partitions again, because the task has discarded their records.
     pub rewind: Offsets,

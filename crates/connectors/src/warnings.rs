@@ -3,20 +3,10 @@
 use ottla_connect_api::warnings::Warning;
 
 // Values in sinks.
-pub(crate) const NULL_REPLACED: Warning = Warning {
-    code: "null_replaced_with_default",
-    message: "wrote the field's default instead of null",
-    remedy: "set replace.null.with.default=false on the connector",
-};
 pub(crate) const MISSING_FIELD: Warning = Warning {
     code: "field_missing",
     message: "records no longer have a field for this column",
     remedy: "if it was renamed, copy its values to the new column",
-};
-pub(crate) const UNIT_CHANGED: Warning = Warning {
-    code: "time_unit_changed",
-    message: "the field's time unit has changed",
-    remedy: "if the column stores integers, convert its existing rows to the new unit",
 };
 
 // Records and files.
@@ -41,11 +31,6 @@ pub(crate) const UNAVAILABLE: Warning = Warning {
     code: "value_unavailable",
     message: "cannot read an unchanged TOASTed value from its table, so the event has a placeholder",
     remedy: "grant SELECT on the table and bypass its row security, or set REPLICA IDENTITY FULL",
-};
-pub(crate) const QUERY_COLUMN: Warning = Warning {
-    code: "column_omitted",
-    message: "omitted a column with an unsupported type",
-    remedy: "cast the column to text with the query property",
 };
 
 // Database changes that produce no records.

@@ -18,6 +18,7 @@ mod redis;
 mod redis_failover;
 mod redis_tasks;
 mod renamed;
+mod repairs;
 mod stalls;
 #[allow(dead_code, reason = "the tests of the worker use the rest")]
 #[path = "../../connect-worker/tests/support/mod.rs"]

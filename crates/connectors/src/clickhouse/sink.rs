@@ -96,6 +96,8 @@ pub(super) struct ClickHouseTask {
     next: u64,
     /// The number of the first record that the worker remembers.
     remembered: u64,
+    /// The number of the first record that was not inserted because the task is about to fail.
+    unwritten: Option<u64>,
 }
 
 /// Begins the error of a row that a constraint of the table refuses.
@@ -149,6 +151,7 @@ impl ClickHouseTask {
             errant: Vec::new(),
             next: 0,
             remembered: 0,
+            unwritten: None,
         }
     }
 
@@ -370,12 +373,14 @@ impl ClickHouseTask {
                     }
                     let remedy = "change the column with ALTER TABLE, or the field with a transformation";
                     let cause = format!("table {}.{}: {}: {remedy}", table.database, table.table, shortened(&cause));
+                    let first = batch.rows.first().map(|row| row.number);
                     let Row { number, offset, .. } = batch.rows.remove(bad);
                     self.errant.push((number, DataError::new(cause)));
                     if let Some(partition) = self.partitions.get_mut(place) {
                         partition.reject(offset, &self.settings);
                     }
                     if !self.settings.is_tolerant {
+                        self.unwritten = first;
                         return Ok(());
                     }
                     batches.push_front(batch);
@@ -434,7 +439,7 @@ impl ClickHouseTask {
     /// The number of the first record without a verdict.
     fn first_unjudged(&self) -> u64 {
         let held = self.partitions.values().filter_map(|partition| partition.held.first());
-        held.map(|row| row.number).min().unwrap_or(self.next)
+        held.map(|row| row.number).chain(self.unwritten).min().unwrap_or(self.next)
     }
 
     /// What has happened to the records since the last call.
@@ -466,12 +471,16 @@ impl Sink for ClickHouseTask {
                 of_partitions.entry(place).or_default().push((self.next, record));
                 self.next += 1;
             }
+            let mut of_partitions = Vec::from_iter(of_partitions);
+            let first = |records: &[(u64, SinkRecord)]| records.first().map(|(number, _)| *number);
+            of_partitions.sort_by_key(|(_, records)| first(records));
             for (place, records) in of_partitions {
-                self.take(&place, records).await?;
-                self.received.insert(place);
                 if !self.errant.is_empty() && !self.settings.is_tolerant {
+                    self.unwritten = self.unwritten.into_iter().chain(first(&records)).min();
                     break;
                 }
+                self.take(&place, records).await?;
+                self.received.insert(place);
             }
             Ok(self.progress())
         })

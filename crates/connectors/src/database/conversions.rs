@@ -90,14 +90,7 @@ impl Conversions {
         }
     }
 
-    /// Warns of schema changes that affect a table's existing rows, which no check of a single value can detect.
-    pub(crate) fn observe(&self, table: &str, schema: Option<&Arc<Schema>>) {
-        for field in self.changed_units(table, schema) {
-            self.column(table, &field).warn(warnings::UNIT_CHANGED);
-        }
-    }
-
-    /// Like [`Self::observe`], but fails if a column would mix time units. Only a column that `has_unit` converts them.
+    /// Fails if a column would mix time units. Only a column that `has_unit` converts them.
     pub(crate) fn check_units(
         &self,
         table: &str,
@@ -220,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn changed_units_and_missing_fields_are_logged() {
+    fn a_changed_unit_fails_and_a_missing_field_is_reported() {
         let (conversions, task) = (conversions(&[]), Diagnostics::default());
         for (table, name, kind, warnings) in [
             ("a", "at", "Timestamp", 0),
@@ -228,13 +221,15 @@ mod tests {
             ("c", "at", "Timestamp", 0),
             ("a", "at", "Timestamp", 0),
             ("a", "at", "Timestamp", 0),
-            ("a", "at", "MicroTimestamp", 1),
-            ("a", "renamed", "MicroTimestamp", 2),
+            ("a", "at", "MicroTimestamp", 0),
+            ("a", "renamed", "MicroTimestamp", 1),
         ] {
             let mut time = Schema::new(Type::Int64);
             time.name = Some(format!("io.debezium.time.{kind}"));
             let fields = vec![Field { name: name.to_owned(), schema: Arc::new(time) }];
-            task.sync_scope(|| conversions.observe(table, Some(&Arc::new(Schema::new(Type::Struct(fields))))));
+            let schema = Arc::new(Schema::new(Type::Struct(fields)));
+            let checked = task.sync_scope(|| conversions.check_units(table, Some(&schema), |_| false));
+            assert_eq!(checked.is_err(), (name, kind) == ("at", "MicroTimestamp"));
             assert_eq!(task.list().len(), warnings);
         }
         assert_eq!(conversions.schemas.lock().len(), MAX_SCHEMAS);

@@ -95,8 +95,8 @@ mod tests {
     fn at_most_the_wanted_number_of_lines_is_taken() {
         let mut lines = Lines::default();
         lines.push(b"a\nb\nc\n").unwrap();
-        assert_eq!(lines.take(2), [("a".to_owned(), 2), ("b".to_owned(), 2)]);
-        assert_eq!(lines.take(2), [("c".to_owned(), 2)]);
+        assert_eq!(lines.take(2), [(Some("a".to_owned()), 2), (Some("b".to_owned()), 2)]);
+        assert_eq!(lines.take(2), [(Some("c".to_owned()), 2)]);
     }
 
     #[test]

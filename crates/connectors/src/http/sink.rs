@@ -53,6 +53,8 @@ pub(super) struct HttpTask {
     skips: bool,
     /// Those of the last put.
     errant: Vec<Errant>,
+    /// How many of the first records of the current batch are written or rejected.
+    written: usize,
     health: Health,
 }
 
@@ -164,6 +166,7 @@ impl HttpTask {
             json,
             skips,
             errant: Vec::new(),
+            written: 0,
             health: Health::default(),
         })
     }
@@ -247,6 +250,7 @@ impl Sink for HttpTask {
         Box::pin(async move {
             let size = self.batch.as_ref().map_or(1, |batch| batch.max_size.max(1));
             for (index, records) in records.chunks(size).enumerate() {
+                self.written = index * size;
                 let outcome = match self.body(records).await {
                     Ok(body) => self.send(body).await,
                     Err(error) => Err(DataError::invalid_record(error)),
@@ -264,6 +268,11 @@ impl Sink for HttpTask {
             }
             Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
+    }
+
+    fn written_before_error(&self) -> Option<usize> {
+        // The worker has not yet received the rejections.
+        Some(self.errant.iter().map(|errant| errant.place).fold(self.written, usize::min))
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {

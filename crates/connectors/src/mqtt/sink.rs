@@ -33,6 +33,8 @@ pub(super) struct MqttSinkTask {
     settings: SinkSettings,
     connection: Option<Connection>,
     errant: Vec<Errant>,
+    /// How many of the first records of the current batch are written or rejected.
+    written: usize,
     health: Health,
 }
 
@@ -91,7 +93,7 @@ fn late(_: time::Elapsed) -> DataError {
 
 impl MqttSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Self {
-        Self { settings, connection: None, errant: Vec::new(), health: Health::default() }
+        Self { settings, connection: None, errant: Vec::new(), written: 0, health: Health::default() }
     }
 
     /// Makes the message of a record.
@@ -132,6 +134,7 @@ impl MqttSinkTask {
                 self.errant.extend(places.get(done + index).map(|place| Errant { place: *place, cause: error }));
             }
             done += published;
+            self.written = places.get(done).copied().unwrap_or_default();
             if published > 0 {
                 self.health.working();
             }
@@ -242,6 +245,7 @@ impl Sink for MqttSinkTask {
         let records = batch.records;
         Box::pin(async move {
             self.errant.clear();
+            self.written = 0;
             if records.is_empty() {
                 // A broker drops clients that are quiet.
                 if let Some(connection) = &mut self.connection
@@ -276,6 +280,11 @@ impl Sink for MqttSinkTask {
 
     fn idle_timeout(&self) -> Option<Duration> {
         self.connection.as_ref().map(|connection| connection.keepalive / 2)
+    }
+
+    fn written_before_error(&self) -> Option<usize> {
+        // The worker has not yet received the rejections.
+        Some(self.errant.iter().map(|errant| errant.place).fold(self.written, usize::min))
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {

@@ -250,12 +250,17 @@ impl Sink for RedisSinkTask {
                 }
             }
             self.write(&writes).await?;
-            for record in records {
+            self.errant.sort_by_key(|errant| errant.place);
+            let failed = self.errant.first().filter(|_| !self.settings.is_tolerant);
+            for record in records.into_iter().take(failed.map_or(usize::MAX, |errant| errant.place)) {
                 self.offsets.insert((record.record.topic, record.partition), record.offset + 1);
             }
-            self.errant.sort_by_key(|errant| errant.place);
             Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
+    }
+
+    fn written_before_error(&self) -> Option<usize> {
+        Some(0)
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {

@@ -65,6 +65,10 @@ impl RestWorker {
         get(self.0.address(), &format!("/connectors/{name}/status")).await.body["tasks"][0].clone()
     }
 
+    pub(crate) async fn runs(&self, name: &str) {
+        is_in_state(self.0.address(), name, "RUNNING", 1).await;
+    }
+
     /// Waits until the task of a connector fails. Returns the error.
     pub(crate) async fn failure(&self, name: &str) -> String {
         let mut task = Value::Null;

@@ -19,7 +19,7 @@ const INTERVAL: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_se
 const MAX_SUBJECTS: usize = 10;
 const MAX_TEXT_BYTES: usize = 500;
 /// Codes whose subjects can come from the content of records, which a reader of the status may not be allowed to see.
-const WITH_RECORD_DATA: [&str; 3] = ["field_dropped", "json_property_dropped", "table_missing"];
+const WITH_RECORD_DATA: [&str; 2] = ["json_property_dropped", "table_missing"];
 const TOPIC_DENIED: Warning = Warning {
     code: "topic_denied",
     message: "the task is not authorized to read this topic",

@@ -379,7 +379,12 @@ impl Sink<'_> {
                     converted.push(found);
                     self.unjudged.push_back(record);
                 }
-                Err(failure) => self.skip_or_stop(&failure, &record).await?,
+                Err(failure) => {
+                    if let Err(error) = self.errors.divert(&failure, &record).await {
+                        self.failure = Some(error);
+                        self.rewind(record.topic_partition(), record.offset)?;
+                    }
+                }
             }
         }
         if converted.is_empty() && self.task.idle_timeout().is_none() {
@@ -388,12 +393,15 @@ impl Sink<'_> {
         if awaits_commit && !converted.is_empty() {
             self.recovery.update(true).await;
         }
-        let count = converted.len() as u64;
+        let count = converted.len();
         let origins = self.topic_ids.origins(self.unjudged.range(self.unjudged.len() - converted.len()..));
         let mut batch = SinkBatch::new(converted);
         (batch.origins, batch.group_offsets) = (origins, group_offsets);
-        let progress = self.writes.run(self.task.put(batch)).await??;
-        self.errors.counters.written.add(count);
+        let progress = match self.writes.run(self.task.put(batch)).await? {
+            Ok(progress) => progress,
+            Err(error) => return Err(self.commit_before_error(count, error.into()).await),
+        };
+        self.errors.counters.written.add(count as u64);
         self.apply(progress).await
     }
 
@@ -411,6 +419,8 @@ impl Sink<'_> {
 
     /// Skips the records that the task refuses, and reads those again that it has dropped.
     async fn apply(&mut self, progress: Progress) -> Result<(), TaskError> {
+        let judged = self.unjudged.len().saturating_sub(progress.pending);
+        let mut failed_at = None;
         for Errant { place, cause } in progress.rejected {
             let failure = Failure {
                 stage: Stage::TaskPut,
@@ -431,11 +441,17 @@ impl Sink<'_> {
             if self.keeps_offsets {
                 // The task's own offsets are already past this record, so they must not be committed.
                 self.errors.divert(&failure, record).await?;
-            } else {
-                self.skip_or_stop(&failure, &record.clone()).await?;
+            } else if self.failure.is_none() {
+                self.failure = self.errors.divert(&failure, record).await.err();
+            }
+            if self.failure.is_some() {
+                failed_at = Some(place.min(failed_at.unwrap_or(judged)));
             }
         }
-        let judged = self.unjudged.len().saturating_sub(progress.pending);
+        if let Some(place) = failed_at {
+            // A task that expects to fail may have written neither the later records nor those that are pending.
+            self.rewind_from(place)?;
+        }
         self.unjudged.drain(..judged);
         for ((topic, partition), offset) in progress.rewind {
             self.rewind(TopicPartition::new(topic.as_str(), partition), offset)?;
@@ -443,12 +459,10 @@ impl Sink<'_> {
         Ok(())
     }
 
-    /// Skips a record if the connector tolerates its failure. Otherwise, the task commits what precedes it, and fails.
-    async fn skip_or_stop(&mut self, failure: &Failure, record: &ConsumerRecord) -> Result<(), TaskError> {
-        if self.failure.is_none() {
-            self.failure = self.errors.divert(failure, record).await.err();
-        }
-        if self.failure.is_some() { self.rewind(record.topic_partition(), record.offset) } else { Ok(()) }
+    /// Rewinds to the records that the task may still refuse, from an index on.
+    fn rewind_from(&mut self, place: usize) -> Result<(), TaskError> {
+        let records = self.unjudged.iter().skip(place).map(|record| (record.topic_partition(), record.offset));
+        Vec::from_iter(records).into_iter().try_for_each(|(partition, offset)| self.rewind(partition, offset))
     }
 
     /// Reads a partition again from an offset. A task that is about to fail keeps the earliest offset, to commit it.

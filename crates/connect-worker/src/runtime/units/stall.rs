@@ -37,8 +37,8 @@ const WRITE_CANCELED: &str =
     "no write has completed since the task exceeded max.poll.interval.ms or lost its group session";
 const SLOW_QUERY: Warning = Warning {
     code: "query_slow",
-    message: "a query or snapshot returned no rows for five times ottla.task.stall.timeout.ms",
-    remedy: "check the database for locks, or raise the timeout",
+    message: "the source has waited for a query, a snapshot or an open transaction for five times ottla.task.stall.timeout.ms",
+    remedy: "check the database for locks and open transactions, or raise the timeout",
 };
 
 /// What can keep a task from making progress.

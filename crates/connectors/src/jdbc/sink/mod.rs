@@ -90,6 +90,8 @@ pub(super) struct JdbcSinkTask {
     /// By topic, for each kind of [`Action`].
     known: BTreeMap<String, [Option<Known>; 3]>,
     errant: Vec<Errant>,
+    /// How many of the first records of the current batch are written or rejected.
+    written: usize,
     /// When the connection was used last, by the monotonic clock.
     used_ms: i64,
     /// Retries that are left until a transaction succeeds.
@@ -113,14 +115,22 @@ impl Sink for JdbcSinkTask {
             self.errant.clear();
             self.put_at = Instant::now();
             let size = self.settings.batch_size;
+            let mut unwritten = 0;
             for (batch, first) in records.chunks(size).zip((0..).step_by(size)) {
+                self.written = first;
                 self.write(batch, first).await?;
                 if !self.errant.is_empty() && !self.settings.is_tolerant {
+                    unwritten = records.len() - first;
                     break;
                 }
             }
-            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
+            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)).with_pending(unwritten))
         })
+    }
+
+    fn written_before_error(&self) -> Option<usize> {
+        // The worker has not yet received the rejections.
+        Some(self.errant.iter().map(|errant| errant.place).fold(self.written, usize::min))
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {
@@ -140,6 +150,7 @@ impl JdbcSinkTask {
             tables,
             known,
             errant,
+            written: 0,
             used_ms: time::monotonic_ms(),
             retries,
             put_at: Instant::now(),

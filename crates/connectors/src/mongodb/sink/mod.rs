@@ -59,6 +59,8 @@ pub(super) struct MongoSinkTask {
     series: HashSet<Namespace>,
     cached_since: time::Instant,
     errant: Vec<Errant>,
+    /// How many of the first records of the current batch are written or rejected.
+    written: usize,
     /// Batches since the last wait.
     batches: u32,
 }
@@ -80,6 +82,7 @@ impl MongoSinkTask {
             series: HashSet::new(),
             cached_since: time::Instant::now(),
             errant: Vec::new(),
+            written: 0,
             batches: 0,
         })
     }
@@ -117,7 +120,8 @@ impl MongoSinkTask {
         }
         let mut groups: Vec<Group> = Vec::new();
         let mut places = HashMap::new();
-        let mut outcome = Ok(());
+        let (mut outcome, mut converted) = (Ok(()), 0);
+        self.written = 0;
         for (number, record) in (0..).zip(records) {
             let settings = self.settings(&record.record.topic)?;
             let (topic, partition, offset) = (record.record.topic.clone(), record.partition, record.offset);
@@ -136,6 +140,7 @@ impl MongoSinkTask {
                 // The earlier records are still written.
                 Err(cause) if cause.class == ErrorClass::NeedsOperator => {
                     outcome = Err(cause.context(format_args!("offset {offset} of {topic}-{partition}")));
+                    converted = usize::try_from(number).unwrap_or_default();
                     break;
                 }
                 Err(cause) => self.refuse(&settings, number, cause)?,
@@ -144,6 +149,7 @@ impl MongoSinkTask {
         for group in groups {
             self.write(group).await?;
         }
+        self.written = converted;
         outcome
     }
 
@@ -214,6 +220,11 @@ impl Sink for MongoSinkTask {
             self.errant.sort_by_key(|errant| errant.place);
             Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
+    }
+
+    fn written_before_error(&self) -> Option<usize> {
+        // The worker has not yet received the rejections.
+        Some(self.errant.iter().map(|errant| errant.place).fold(self.written, usize::min))
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {

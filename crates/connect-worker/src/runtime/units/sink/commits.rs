@@ -62,6 +62,23 @@ impl Sink<'_> {
         }
     }
 
+    /// Commits what the task has written before the put of `count` records failed with `error`, and returns the error.
+    pub(super) async fn commit_before_error(&mut self, count: usize, error: TaskError) -> TaskError {
+        if let Some(written) = self.task.written_before_error().filter(|_| !self.keeps_offsets) {
+            self.failure = Some(error.clone());
+            let rewound = self.rewind_from(self.unjudged.len().saturating_sub(count.saturating_sub(written)));
+            if let Err(error) = async {
+                rewound?;
+                self.commit_positions().await
+            }
+            .await
+            {
+                tracing::debug!(unit = %self.unit, %error, "failed to commit offsets after the task's error");
+            }
+        }
+        error
+    }
+
     /// Commits the offsets of a task that wants to know whether its partitions still belong to it.
     pub(super) async fn commit_if_wanted(&mut self) -> Result<(), TaskError> {
         if !self.task.wants_commit() {
