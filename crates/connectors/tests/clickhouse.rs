@@ -375,7 +375,6 @@ fn nulls_tombstones_placeholders_and_distant_years_are_not_lost() {
         for (record, cause) in [
             (row("t", 1, "default", json!(null)), "make it Nullable"),
             (row("t", 1, "string", json!("__debezium_unavailable_value")), "REPLICA IDENTITY FULL"),
-            (with(1, Data::NULL), "behavior.on.null.values"),
         ] {
             let error = put(&mut sink(&DEAD_LETTERS), vec![record]).await.unwrap_err();
             assert!(error.contains(cause), "{error}");
@@ -386,7 +385,12 @@ fn nulls_tombstones_placeholders_and_distant_years_are_not_lost() {
         let (mut task, marked) = (sink(&[]), || with(1, data(&[("__deleted", "string", json!("true"))])));
         put(&mut task, vec![marked(), with(1, Data::NULL), marked()]).await.unwrap();
         put(&mut task, vec![with(1, Data::NULL)]).await.unwrap();
-        assert!(put(&mut task, vec![marked(), with(2, Data::NULL)]).await.is_err());
+        let error = put(&mut task, vec![marked(), with(2, Data::NULL)]).await.unwrap_err();
+        assert!(error.contains("behavior.on.null.values"), "{error}");
+        // A restart can separate a tombstone from its row.
+        put(&mut sink(&[]), vec![with(1, Data::NULL)]).await.unwrap();
+        let null = data(&[("__deleted", "string", json!("true")), ("unknown", "string", json!(null))]);
+        put(&mut sink(&[]), vec![with(1, null)]).await.unwrap();
 
         // Whether the year is supported depends on the server's version.
         let written = put(&mut sink(&[]), vec![with(3, data(&[("day", "string", json!("1800-01-01"))]))]).await;

@@ -96,7 +96,7 @@ fn no_version_is_registered_after_one_with_a_rule_that_changes_data() {
         )
         .await;
         let registry = Registry::new(&Config([("schema.registry.url".to_owned(), url)].into()), Retry::NEVER).unwrap();
-        assert!(registry.id_of("s", SchemaType::Avro, "b", true).await.unwrap_err().0.contains("pii (ENCRYPT)"));
+        assert!(registry.id_of("s", SchemaType::Avro, "b", true).await.unwrap_err().message.contains("pii (ENCRYPT)"));
     });
 }
 
@@ -158,7 +158,7 @@ fn versions_beyond_the_memory_limit_are_reported() {
         .await;
         let versions = registry.recent_versions("t-key").await.unwrap();
         assert_eq!((versions.schemas.len(), versions.omission.is_some()), (1, true));
-        assert!(registry.key_schemas("t").await.unwrap_err().0.contains("too many versions"));
+        assert!(registry.key_schemas("t").await.unwrap_err().message.contains("too many versions"));
     });
 }
 
@@ -170,7 +170,7 @@ fn a_404_without_an_error_code_of_the_registry_is_an_outage() {
         for body in ["", "404 page not found", "<h1>40403</h1>", r#"{"message":"no route"}"#, "[40403]"] {
             let proxy = serve_or(&[], body).await;
             let registry = client(proxy.clone());
-            assert!(registry.schema(1).await.unwrap_err().0.contains("proxy") && registry.is_down(), "{body}");
+            assert!(registry.schema(1).await.unwrap_err().message.contains("proxy") && registry.is_down(), "{body}");
             assert!(registry.latest("s").await.is_err() && registry.recent_versions("s").await.is_err());
             assert!(registry.check_rules(SchemaId::Id(1).into()).await.is_err() && registry.delete("s").await.is_err());
             assert!(registry.schema_with_guid("a").await.is_err() && registry.key_schemas("t").await.is_err());

@@ -25,6 +25,14 @@ pub(super) struct Table<'t> {
 }
 
 impl Table<'_> {
+    /// Whether a field adds nothing to its row: it is null, and has no column.
+    fn omits(&self, name: &str, schema: Option<&Schema>, member: &Value) -> bool {
+        *member == Value::Null
+            && *self.conversions.column(self.name, name).or_default(schema, member) == Value::Null
+            && !self.columns.contains_key(name)
+            && !self.columns.keys().any(|known| known.eq_ignore_ascii_case(name))
+    }
+
     /// Writes the value of a top-level field.
     fn field(&self, out: &mut Vec<u8>, name: &str, schema: Option<&Schema>, member: &Value) -> Result<(), DataError> {
         let mut to = self.conversions.column(self.name, name);
@@ -122,15 +130,14 @@ pub(super) fn write(out: &mut Vec<u8>, table: &Table<'_>, data: &Data) -> Result
         (Value::Struct(values), Some(Type::Struct(fields))) => {
             let fields = fields.iter().zip(values);
             let fields = fields.map(|(field, value)| (field.name.clone(), Some(&*field.schema), value));
+            let fields = fields.filter(|(name, schema, member)| !table.omits(name, *schema, member));
             object(out, fields, |out, name, schema, member| table.field(out, name, schema, member))?;
         }
         (Value::Map(entries), kind) => {
             let values = if let Some(Type::Map(_, values)) = kind { Some(&**values) } else { None };
-            object(
-                out,
-                entries.iter().map(|(name, value)| (java_text(None, name), values, value)),
-                |out, name, schema, member| table.field(out, name, schema, member),
-            )?;
+            let fields = entries.iter().map(|(name, value)| (java_text(None, name), values, value));
+            let fields = fields.filter(|(name, schema, member)| !table.omits(name, *schema, member));
+            object(out, fields, |out, name, schema, member| table.field(out, name, schema, member))?;
         }
         (value, _) => {
             let kind = value.type_name();

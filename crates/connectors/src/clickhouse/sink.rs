@@ -89,8 +89,8 @@ pub(super) struct ClickHouseTask {
     view_keys: BTreeMap<TableName, (i64, Vec<ViewKey>)>,
     /// See [`catalog::clamps_years`]. It is read for the first table with a column that it can affect.
     clamps_years: Option<bool>,
-    /// The key of a partition's last record, if that marks its row as deleted.
-    deleted: BTreeMap<Place, Value>,
+    /// For each partition with a record in this run, the last record's key if that marks its row as deleted.
+    deleted: BTreeMap<Place, Option<Value>>,
     errant: Vec<(u64, DataError)>,
     /// The number of the next record.
     next: u64,
@@ -100,6 +100,8 @@ pub(super) struct ClickHouseTask {
     unwritten: Option<u64>,
 }
 
+/// The field in which `ExtractNewRecordState` marks deleted rows.
+const DELETED: &str = "__deleted";
 /// Begins the error of a row that a constraint of the table refuses.
 const CONSTRAINT: &str = "Code: 469.";
 
@@ -116,7 +118,7 @@ fn bad_row(cause: &str, rows: usize) -> Option<usize> {
 
 /// The key of a row that `ExtractNewRecordState` has marked as deleted. A tombstone after it adds nothing.
 fn deleted_key(record: &Record) -> Option<&Value> {
-    let (_, mark) = field(&record.value, "__deleted")?;
+    let (_, mark) = field(&record.value, DELETED)?;
     matches!(mark, Value::String(text) if text == "true").then_some(&record.key.value)
 }
 
@@ -208,7 +210,11 @@ impl ClickHouseTask {
             table.check_units(&record.value).map_err(SinkError::Permanent)?;
             let mut line = Vec::new();
             let before = previous.replace(record);
-            let is_deleted = || before.map_or(deleted.as_ref(), deleted_key) == Some(&record.key.value);
+            let is_deleted = || match before.map(deleted_key).or_else(|| deleted.as_ref().map(Option::as_ref)) {
+                Some(key) => key == Some(&record.key.value),
+                // An earlier task has read the preceding record.
+                None => columns.contains_key(DELETED),
+            };
             let written = match self.partitions.get(place) {
                 Some(partition) if offset <= partition.state.range.last && partition.rejections.contains(offset) => {
                     Err(DataError::new(format!("table {name}: the record was rejected before the task restarted")))
@@ -245,7 +251,7 @@ impl ClickHouseTask {
                 }
             }
         }
-        self.deleted.extend(previous.and_then(deleted_key).map(|key| (place.clone(), key.clone())));
+        self.deleted.extend(previous.map(|record| (place.clone(), deleted_key(record).cloned())));
         Ok(rows)
     }
 

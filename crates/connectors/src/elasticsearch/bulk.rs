@@ -121,7 +121,10 @@ async fn is_harmless(
         serde_json::from_slice(&client.expect(Method::POST, "/_mget", request).await?).unwrap_or_default();
     match answer.pointer("/docs/0/error") {
         Some(error) => Err(DataError::new(format!("{conflict}; the stored document cannot be read: {error}"))),
-        None => Ok(answer.pointer("/docs/0/_source") == Some(&document)),
+        // An ingest pipeline can add fields.
+        None => Ok(answer.pointer("/docs/0/_source").zip(document.as_object()).is_some_and(|(stored, sent)| {
+            sent.iter().all(|(name, value)| stored.get(name).unwrap_or(&Json::Null) == value)
+        })),
     }
 }
 

@@ -52,6 +52,11 @@ const INVALID_JSON: [&str; 15] = [
     "unexpected end of hex escape",
 ];
 
+/// Writes documents and nested values. A decimal in Base64 would lack its scale.
+pub(super) fn json_converter() -> Result<JsonConverter, DataError> {
+    JsonConverter::new(&Config::from([("schemas.enable", "false"), ("decimal.format", "NUMERIC")]))
+}
+
 /// The commands of a record, with its place among those that were put.
 type Placed = (usize, Commands);
 
@@ -69,8 +74,7 @@ pub(super) struct RedisSinkTask {
 
 impl RedisSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Result<Self, DataError> {
-        let json = ["schemas.enable", "replace.null.with.default"].map(|name| (name.to_owned(), "false".to_owned()));
-        let json = JsonConverter::new(&Config(json.into()))?;
+        let json = json_converter()?;
         let nodes = Nodes::new(settings.access.clone(), None);
         Ok(Self { settings, json, nodes, errant: Vec::new(), health: Health::default(), offsets: BTreeMap::new() })
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::connector::{Plugin as _, SinkRecord, SourceKey, SourceTask as _};
-use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::{Data, Logical, Record, Schema, Type, Value};
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
@@ -31,7 +30,7 @@ fn record(key: Data, value: Data) -> Record {
 /// The words of the commands that a record becomes, or why it has none.
 fn words(properties: &[(&str, &str)], record: &Record) -> Result<String, String> {
     let settings = SinkSettings::new(&config(&[&[("redis.uri", "redis://r")], properties].concat())).unwrap();
-    let json = JsonConverter::new(&config(&[("schemas.enable", "false")])).unwrap();
+    let json = super::sink::json_converter().unwrap();
     let Some(commands) = commands(&settings.target, &json, record).map_err(|error| error.message)? else {
         return Ok(String::new());
     };

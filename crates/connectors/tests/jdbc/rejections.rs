@@ -35,15 +35,15 @@ async fn counts_unmatched_updates(target: &Target<'_>) {
     target.has(1, "updated WHERE v = 5");
 }
 
-async fn leaves_no_row_stale_after_a_conflict(target: &Target<'_>) {
+async fn skips_conflicts_in_a_secondary_index(target: &Target<'_>) {
     (target.run)("CREATE TABLE mails (id int PRIMARY KEY, v int UNIQUE)");
     let history = || rows("mails", &[(1, 1), (1, 2), (1, 3), (2, 2)]);
     put(&mut target.sink(&[]), history()).await.unwrap();
     let conflicting = rows("mails", &[(3, 2), (4, 4), (5, 3)]);
     assert_eq!(rejected(target.sink(&[TOLERANT, DEAD_LETTERS]), conflicting).await, Ok(vec![0, 2]));
     // When the history is repeated, the first row cannot take the value that the second has by now.
-    let error = target.sink(&[TOLERANT, DEAD_LETTERS]).put(batch(history())).await.unwrap_err();
-    assert!(!error.is_retriable() && error.to_string().contains("older version"), "{error}");
+    assert_eq!(rejected(target.sink(&[TOLERANT, DEAD_LETTERS]), history()).await, Ok(vec![1]));
+    target.has(2, "mails WHERE id = 1 AND v = 3 OR id = 2 AND v = 2");
     target.has(3, "mails");
 }
 
@@ -57,6 +57,10 @@ async fn blames_no_record_for_another_column(target: &Target<'_>, more: &[&str])
         let outcome = rejected(target.sink(&ONLY_VALUES), rows(table, &[(0, 1), (0, 2)])).await;
         assert!(outcome.as_ref().is_err_and(|error| error.contains(table)), "{column}: {outcome:?}");
     }
+    (target.run)("CREATE TABLE required (id int PRIMARY KEY, v int NOT NULL, w int)");
+    let mut records = rows("required", &[(1, 1), (2, 2), (3, 3)]);
+    records[1].record.value = super::sink::data(&[("w", "int64", json!(2))]);
+    assert_eq!(rejected(target.sink(&[TOLERANT]), records).await, Ok(vec![1]), "the others have the field");
     (target.run)("CREATE TABLE derived (v int, w int GENERATED ALWAYS AS (v + 1) STORED UNIQUE)");
     assert_eq!(rejected(target.sink(&ONLY_VALUES), rows("derived", &[(0, 1), (0, 1), (0, 2)])).await, Ok(vec![1]));
 }
@@ -203,7 +207,7 @@ fn sqlite_accounts_for_each_record() {
         let target = Target::new(&url, &[], &run);
         counts_unmatched_updates(&target).await;
         rejects_conflicts_that_a_table_would_resolve(&target).await;
-        leaves_no_row_stale_after_a_conflict(&target).await;
+        skips_conflicts_in_a_secondary_index(&target).await;
         blames_no_record_for_another_column(&target, &[]).await;
         let trigger = "CREATE TRIGGER f BEFORE INSERT ON filtered WHEN new.v = 0 BEGIN SELECT RAISE(IGNORE); END";
         counts_rows_that_a_trigger_discards(&target, trigger).await;
@@ -224,7 +228,7 @@ fn postgresql_accounts_for_each_record() {
         let target = Target::new(&url, &server.login(), &run);
         counts_unmatched_updates(&target).await;
         waits_for_a_wider_sequence_column(&target).await;
-        leaves_no_row_stale_after_a_conflict(&target).await;
+        skips_conflicts_in_a_secondary_index(&target).await;
         blames_no_record_for_another_column(&target, &CONSTRAINED).await;
         let trigger = "CREATE FUNCTION discard_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'; \
                        CREATE TRIGGER f BEFORE INSERT ON filtered FOR EACH ROW WHEN (new.v = 0) \
@@ -270,7 +274,7 @@ async fn accounts_for_each_record(make: Make) {
     let target = Target::new(&url, &server.login(), &run);
     counts_unmatched_updates(&target).await;
     waits_for_a_privilege(&target, "IDENTIFIED BY").await;
-    leaves_no_row_stale_after_a_conflict(&target).await;
+    skips_conflicts_in_a_secondary_index(&target).await;
     blames_no_record_for_another_column(&target, &CONSTRAINED).await;
     let trigger = "DELIMITER //\nCREATE TRIGGER g BEFORE INSERT ON checked FOR EACH ROW \
                    IF new.v = 1 THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30001; \

@@ -9,6 +9,7 @@ use ottla_connect_api::data::{Data, Decimal, Field, Schema, Type, Value};
 use super::super::value::Cell;
 use super::settings::{KeyMode, Settings};
 use crate::database::conversions::Destination;
+use crate::database::precision::time_unit;
 use crate::unavailable::is_placeholder;
 
 /// Where the value of a column comes from.
@@ -69,6 +70,14 @@ impl Target {
 
     /// Whether a field of the value adds nothing to the key column with its name.
     pub(super) fn repeats(&self, key: &Self, record: &SinkRecord, to: Destination<'_>) -> bool {
+        let nanoseconds = |target: &Self| match target.value(record)? {
+            Value::Int32(count) => Some(time_unit(&target.schema)? * i128::from(*count)),
+            Value::Int64(count) => Some(time_unit(&target.schema)? * i128::from(*count)),
+            _ => None,
+        };
+        if let Some((key, value)) = nanoseconds(key).zip(nanoseconds(self)) {
+            return key == value;
+        }
         match (key.value(record), self.value(record)) {
             (_, None | Some(Value::Null)) => true,
             (Some(key), Some(value)) if key == value || is_placeholder(value) => true,

@@ -285,33 +285,16 @@ impl JdbcSinkTask {
             || !places.iter().any(|(_, statement)| self.tables.lacks_transactions(&statement.table.name))
     }
 
-    /// Checks that a violation allows the task to reject a record. The inner error may pass; the outer one will not.
-    ///
-    /// `is_next` tells whether all earlier writes are committed.
+    /// Checks that a violation allows the task to reject a record.
     async fn check_evidence(
         &mut self,
         statement: &Statement,
         write: &Write,
         error: &WriteError,
-        is_next: bool,
-    ) -> Result<Result<(), DataError>, SinkError> {
-        let Some(database) = &mut self.database else { return Ok(Err(DataError::retriable(&error.cause))) };
-        if let Ok(Some(cause)) | Err(cause) = statement.table_fault(database, &self.settings, write, error).await {
-            return Ok(Err(cause));
-        }
-        let conflicts =
-            matches!(error.violation, Some(Violation::Duplicate | Violation::Cardinality | Violation::OtherKey));
-        if !(conflicts && is_next && self.settings.is_tolerant) {
-            return Ok(Ok(()));
-        }
-        match statement.would_stay_stale(database, write).await {
-            Ok(true) => {
-                let cause = statement.explain(write, error.parameter, error.violation, &error.cause);
-                let cause = cause.context("skipping the record would leave an older version of its row");
-                Err(SinkError::Permanent(DataError::needs_operator(cause)))
-            }
-            outcome => Ok(outcome.map(drop)),
-        }
+        batch: &[(usize, Arc<Statement>)],
+    ) -> Result<(), DataError> {
+        let Some(database) = &mut self.database else { return Err(DataError::retriable(&error.cause)) };
+        statement.table_fault(database, &self.settings, write, error, batch).await?.map_or(Ok(()), Err)
     }
 
     /// If a table was altered, returns the place from which the records must be converted and written again.
@@ -348,7 +331,7 @@ impl JdbcSinkTask {
             // An error at the end of the transaction has no place, but concerns its only write.
             let place = error.place.or((end - next == 1).then_some(next)).filter(|_| error.cause.is_invalid_record());
             if let Some(((_, statement), write)) = place.and_then(|place| places.get(place).zip(writes.get(place)))
-                && let Err(cause) = self.check_evidence(statement, write, &error, place == Some(next)).await?
+                && let Err(cause) = self.check_evidence(statement, write, &error, &places).await
             {
                 self.wait(cause).await?;
                 continue;

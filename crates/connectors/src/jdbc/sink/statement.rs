@@ -63,8 +63,6 @@ pub(super) struct Statement {
     no_row: NoRow,
     /// The mode that the statement has. `None` for a delete.
     mode: Option<InsertMode>,
-    /// For an upsert or update, a query for the row with exactly the record's key.
-    lookup: Option<String>,
 }
 
 impl Statement {
@@ -102,11 +100,10 @@ impl Statement {
             (_, Some(column)) if others.is_empty() => sql.touch(&table.name, &keys, column) + &check.of_update()?,
             (Some(InsertMode::Update), _) => sql.update(&table.name, &keys, &others) + &check.of_update()?,
         };
-        let (mut probe, mut lookup) = (None, None);
-        if let Some(mode @ (InsertMode::Upsert | InsertMode::Update)) = mode {
-            probe = new_probe(database, &check, &from, mode).await?;
-            lookup = Some(format!("SELECT 1 FROM {from} WHERE {}", check.selection(false)?.exact()));
-        }
+        let probe = match mode {
+            Some(mode @ (InsertMode::Upsert | InsertMode::Update)) => new_probe(database, &check, &from, mode).await?,
+            _ => None,
+        };
         let may_combine = if sql.dialect == Dialect::Mysql { !definition.lacks_rollback } else { definition.is_plain };
         let multi_row_key = match mode.filter(|_| may_combine && probe.is_none()) {
             Some(InsertMode::Insert) => Some(0),
@@ -128,7 +125,7 @@ impl Statement {
             _ if sql.dialect == Dialect::Mysql => NoRow::Expected,
             _ => NoRow::Reported(ROW_DISCARDED),
         };
-        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe, no_row, mode, lookup })
+        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe, no_row, mode })
     }
 
     /// The error for a write that has not stored its record, if it must be rolled back.
@@ -207,13 +204,15 @@ impl Statement {
         Ok(Write { sql: Arc::clone(&self.sql), cells, multi_row_key: self.multi_row_key })
     }
 
-    /// The error for the operator if a violation concerns no value that the record has supplied.
+    /// The error for the operator if a violation concerns no value that the record has supplied, and no value that it
+    /// lacks although another record of its `batch` has it.
     pub(super) async fn table_fault(
         &self,
         database: &mut Database,
         settings: &Settings,
         write: &Write,
         error: &WriteError,
+        batch: &[(usize, Arc<Self>)],
     ) -> Result<Option<DataError>, DataError> {
         let (table, cause) = (&self.name, &error.cause);
         if error.violation == Some(Violation::Cardinality) && !write.sql.contains(MYSQL_FAIL) {
@@ -227,28 +226,21 @@ impl Statement {
         // MySQL replaces a null in an AUTO_INCREMENT column.
         let is_generated = |cell: &Cell| *cell == Cell::Null && error.violation == Some(Violation::Duplicate);
         let mut given = self.columns().zip(&write.cells).filter(|(_, cell)| !is_generated(cell));
-        let is_given = given.any(|((target, _), _)| {
-            definition
-                .column(sql, &target.name)
-                .is_some_and(|column| columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name)))
-        });
-        Ok((!columns.is_empty() && !is_given).then(|| {
+        let is_violated = |name: &str| {
+            let column = definition.column(sql, name);
+            column.is_some_and(|column| columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name)))
+        };
+        let is_given = given.any(|((target, _), _)| is_violated(&target.name));
+        let others = batch.iter().filter(|(_, other)| other.name == self.name);
+        let is_lacking = error.violation == Some(Violation::Value)
+            && others.flat_map(|(_, other)| other.columns()).any(|(target, _)| is_violated(&target.name));
+        Ok((!columns.is_empty() && !is_given && !is_lacking).then(|| {
             DataError::needs_operator(format!(
                 "table {table}, column {}: {cause}: the records have no value for this column; correct its default, \
                  its sequence or its type with ALTER TABLE",
                 columns.join(", ")
             ))
         }))
-    }
-
-    /// Whether skipping a write that conflicts with another row would leave an older version of its own row.
-    ///
-    /// After a crash, old records are written again and can conflict with newer rows. A row that stays behind then
-    /// keeps a unique value that later records need, and those would be skipped too, although they are valid.
-    pub(super) async fn would_stay_stale(&self, database: &mut Database, write: &Write) -> Result<bool, DataError> {
-        let Some(lookup) = &self.lookup else { return Ok(false) };
-        let key = write.cells.iter().take(self.layout.keys.len()).cloned().collect();
-        Ok(!database.texts(lookup, key).await?.is_empty())
     }
 
     /// Adds the table to the error for a write, and the column and the remedy if they are known.
@@ -280,8 +272,8 @@ impl Statement {
                  or write each table with its own connector and raise max.retries"
             ),
             (Some(Violation::Duplicate), _) => format!(
-                "table {table}: {error}: records that are read again after a crash can conflict with newer rows; \
-                 the table needs insert.mode=upsert, and no unique index other than the key"
+                "table {table}: {error}: another row has this value, possibly because records are read again after a \
+                 crash; a copy needs insert.mode=upsert, and no unique index other than the key"
             ),
             (Some(Violation::OtherKey), _) => format!("table {table}: {error}"),
             (_, Some((column, _))) => format!("table {table}, column {}: {error}: {remedy}", column.name),

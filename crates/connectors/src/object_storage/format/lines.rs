@@ -47,13 +47,15 @@ impl Encoder for JsonEncoder {
 #[derive(Debug)]
 pub(super) struct BytesEncoder {
     separator: Arc<str>,
+    /// Whether each file has one record, whose value may therefore contain the separator.
+    has_one_record: bool,
     staged: bytes::Bytes,
     output: Output,
 }
 
 impl BytesEncoder {
-    pub(super) fn new(separator: Arc<str>, output: Output) -> Self {
-        Self { separator, staged: bytes::Bytes::new(), output }
+    pub(super) fn new(separator: Arc<str>, has_one_record: bool, output: Output) -> Self {
+        Self { separator, has_one_record, staged: bytes::Bytes::new(), output }
     }
 }
 
@@ -65,7 +67,7 @@ fn contains(bytes: &[u8], separator: &[u8]) -> bool {
 impl Encoder for BytesEncoder {
     fn stage(&mut self, data: &Data) -> Result<(), DataError> {
         match &data.value {
-            Value::Bytes(bytes) if contains(bytes, self.separator.as_bytes()) => {
+            Value::Bytes(bytes) if !self.has_one_record && contains(bytes, self.separator.as_bytes()) => {
                 return Err(DataError::new(
                     "the value contains format.bytearray.separator, so it would be read as several records; choose \
                      another separator, or use AvroFormat",

@@ -25,7 +25,7 @@ use super::view::View;
 #[derive(Debug, Clone)]
 pub(super) enum Format {
     Json { converter: Arc<JsonConverter>, gzip: Option<Compression> },
-    Bytes { extension: String, separator: Arc<str>, gzip: Option<Compression> },
+    Bytes { extension: String, separator: Arc<str>, gzip: Option<Compression>, has_one_record: bool },
     Avro { codec: Codec, options: Config },
     Parquet { codec: ::parquet::basic::Compression },
 }
@@ -76,6 +76,7 @@ impl Format {
                 extension: config.string(&keys::BYTES_EXTENSION)?,
                 // Space counts here.
                 separator: config.get(&keys::BYTES_SEPARATOR).unwrap_or_default().into(),
+                has_one_record: config.int(&keys::FLUSH_SIZE) == Ok(1),
                 gzip: gzip()?,
             },
             "AvroFormat" => {
@@ -121,8 +122,8 @@ impl Format {
     pub(super) fn encoder(&self, schema: Option<&Arc<Schema>>, memory: usize) -> Result<Box<dyn Encoder>, DataError> {
         Ok(match self {
             Self::Json { converter, gzip } => Box::new(JsonEncoder::new(Arc::clone(converter), Output::new(*gzip))),
-            Self::Bytes { separator, gzip, .. } => {
-                Box::new(BytesEncoder::new(Arc::clone(separator), Output::new(*gzip)))
+            Self::Bytes { separator, gzip, has_one_record, .. } => {
+                Box::new(BytesEncoder::new(Arc::clone(separator), *has_one_record, Output::new(*gzip)))
             }
             Self::Avro { codec, options } => Box::new(AvroEncoder::new(*codec, options, schema.cloned())?),
             Self::Parquet { codec } => {
