@@ -37,7 +37,7 @@ mod tests {
     use crate::shell::root;
 
     /// The crates that applications depend on.
-    const APPLICATION_CRATES: [&str; 6] =
+    const APPLICATION_CRATES: [&str; 5] =
         ["ottla-client", "ottla-connect-api", "ottla-connect-worker", "ottla-serde", "ottla-streams"];
 
     #[test]

@@ -148,7 +148,7 @@ pub trait Plugin: Debug + Send + Sync {
         None
     }
     /// Recognizes the records of a source connector that are the changes of a table's rows. The worker creates their
-    /// topics with compaction, so that retention deletes no current row.
+    /// topics with compaction, so that retention deletes no current row, and never skips a record for lacking a key.
     fn row_changes(&self, config: &Config) -> Option<fn(&Record) -> bool> {
         let _ = config;
         None

@@ -178,9 +178,10 @@ impl Records {
         self.output.need_user();
         let (cause, other) = match is_partition {
             true => (format!("a partition of table {table} was dropped or truncated"), ""),
-            false => {
-                (format!("table {table} was truncated"), ". skipped.operations=none emits truncate events instead")
-            }
+            false => (
+                format!("table {table} was truncated"),
+                ". skipped.operations=none emits truncate events instead, if the topic has cleanup.policy=delete",
+            ),
         };
         DataError::new(format!(
             "{cause}, and its copies still have the rows. Let the sinks catch up, delete these rows from the copies, and \

@@ -312,15 +312,17 @@ impl Event {
     }
 }
 
-/// Recognizes the events and tombstones of tables with a key. `None` if their topics can get truncate events, which
-/// have no key.
+/// Recognizes the events and tombstones of tables with a key. It recognizes none if their topics can get truncate
+/// events, which have no key. `None` for an outbox, whose records are messages and not rows.
 pub(crate) fn row_changes(config: &Config) -> Option<fn(&Record) -> bool> {
     // Only a table's topic has tombstones, and only its values begin with the field `before`.
     let is_row_change: fn(&Record) -> bool = |record| {
         let is_envelope = |schema: &Arc<Schema>| schema.fields().first().is_some_and(|field| field.name == "before");
         record.key.value != Value::Null && record.value.schema.as_ref().is_none_or(is_envelope)
     };
-    (!emits_truncates(config)).then_some(is_row_change)
+    let mut classes = config.0.iter().filter(|(name, _)| name.starts_with("transforms.") && name.ends_with(".type"));
+    let is_outbox = classes.any(|(_, class)| class.trim().ends_with("EventRouter"));
+    (!is_outbox).then_some(if emits_truncates(config) { |_| false } else { is_row_change })
 }
 
 /// The record that lets a compacted topic forget a deleted row.

@@ -102,6 +102,8 @@ pub(super) async fn run(
     let producer = producer.map_err(TaskError::needs_operator)?;
     // The task waits for brokers that cannot be reached yet.
     let cluster = Cluster::lazy(&producer.client)?;
+    let row_changes = plugin.row_changes(config);
+    let of_tables = row_changes.map(|_| producer.client.clone());
     let producer = Producer::with_cluster(producer, cluster)?;
     if transactions.is_some() {
         let begin = Box::pin(transactions::begin(context, unit, connector, &producer, generation, &mut wishes));
@@ -114,8 +116,7 @@ pub(super) async fn run(
     let stored = offsets.all().await.map_err(|fault| DataError::new(fault.message))?;
     plugin.check_offsets(config, &stored).map_err(TaskError::needs_operator)?;
     drop(stored);
-    let row_changes = plugin.row_changes(config);
-    let topics = Topics::new(context, connector, row_changes.is_some(), producer.cluster().clone());
+    let topics = Topics::new(context, connector, of_tables, producer.cluster().clone());
     let topics = topics.map_err(TaskError::needs_operator)?;
     let pipeline = Pipeline::new(context, plugin, connector).map_err(TaskError::needs_operator)?;
     let mut source = Source {

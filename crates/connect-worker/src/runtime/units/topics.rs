@@ -94,10 +94,12 @@ impl Group {
 }
 
 impl Topics {
+    /// `of_tables` is the producer's client if the connector captures tables. Without `topic.creation.*`, it creates
+    /// their topics, because it has the cluster and the permissions with which the brokers would create them.
     pub(super) fn new(
         context: &Context,
         connector: &Config,
-        captures_tables: bool,
+        of_tables: Option<ClientConfig>,
         cluster: Cluster,
     ) -> Result<Self, DataError> {
         let is_on = context.config.creates_topics && !connector.below(&format!("{PREFIX}{DEFAULT}.")).0.is_empty();
@@ -110,14 +112,10 @@ impl Topics {
             let everything = JavaPatterns::parse(".*").map_err(DataError::new)?;
             groups.push(Group { include: everything, ..Group::new(connector, DEFAULT, &mut budget)? });
         }
-        let client = context.config.admin(connector).map_err(|error| DataError::new(error.to_string()))?;
-        Ok(Self {
-            known: Mutex::default(),
-            cluster,
-            groups,
-            compacts: captures_tables && context.config.creates_topics,
-            client,
-        })
+        let admin = context.config.admin(connector).map_err(|error| DataError::new(error.to_string()))?;
+        let compacts = of_tables.is_some() && context.config.creates_topics;
+        let client = of_tables.filter(|_| !is_on).unwrap_or(admin);
+        Ok(Self { known: Mutex::default(), cluster, groups, compacts, client })
     }
 
     /// Creates the topic of a record if it is new or was deleted, before the producer has the brokers create it with
@@ -208,7 +206,7 @@ impl Topics {
             ..NewTopic::default()
         };
         while let Err(error) = create(&self.client, new.clone(), is_compacted).await {
-            // The producer may have other credentials, and reports whether the topic is usable.
+            // The producer reports whether the topic is usable.
             if group.is_none() && !error.is_retriable() {
                 tracing::warn!(topic, %error, "cannot create the topic of a captured table with compaction");
                 break;

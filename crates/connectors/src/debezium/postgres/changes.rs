@@ -31,7 +31,8 @@ use super::watermark::{self, Streamed};
 use super::{inventory, key, partitions, restore, snapshot};
 use crate::warnings;
 
-const GENERATED: &str = "the log does not contain this generated column; add it to column.exclude.list";
+const GENERATED: &str = "the log does not contain this generated column; add it to column.exclude.list, and drop it \
+                         from the copies or generate it there";
 
 /// A captured table as the stream last described it.
 #[derive(Debug)]

@@ -90,13 +90,15 @@ fn equal_rows_have_equal_texts() {
 
 #[test]
 fn only_the_changes_of_tables_with_a_key_are_row_changes() {
-    for (skipped, is_compacted) in [("", true), ("t", true), ("d,T", true), ("none", false), ("d", false)] {
-        assert_eq!(row_changes(&config(&[("skipped.operations", skipped)])).is_some(), is_compacted, "{skipped}");
-    }
     let (is_row_change, common) = (row_changes(&config(&[])).unwrap(), common(&[]));
     let moved = Change::Update(Some(row("a", 1)), row("a", 2));
     let records = shape(&common).records(&common, moved, 5, || (Value::Null, Value::Null));
     assert_eq!(records.iter().map(is_row_change).collect::<Vec<_>>(), [true; 3]);
+    for (skipped, is_compacted) in [("", true), ("t", true), ("d,T", true), ("none", false), ("d", false)] {
+        let is_row_change = row_changes(&config(&[("skipped.operations", skipped)])).unwrap();
+        assert_eq!(is_row_change(&records[0]), is_compacted, "{skipped}");
+    }
+    assert!(row_changes(&config(&[("transforms.a.type", "io.debezium.transforms.outbox.EventRouter")])).is_none());
     assert!(!is_row_change(&Record { key: Data::NULL, ..records[0].clone() }));
     assert!(!is_row_change(&transactions::TransactionTopic::new(&common.names).record("7", 5, None)));
 }

@@ -156,8 +156,8 @@ impl ObjectSourceTask {
             let Settings { topics_dir, file_delim, .. } = &self.settings;
             let file = StoredFile::parse(found.location.clone(), found.size, topics_dir, file_delim, &extension);
             if is_checked && file.is_none() {
-                let cause = "does not have the name of a file with values: correct format.class, s3.compression.type or \
-                             file.delim, move the file";
+                let cause = "does not have the name of a file with values, and keys and headers are not restored: \
+                             correct format.class, s3.compression.type or file.delim, move the file";
                 return Err(unexpected(&found.location, cause));
             }
             if expires && file.is_none() {
