@@ -13,19 +13,19 @@ import traceback
 from contextlib import ExitStack
 from pathlib import Path
 
-from .generate import Options, generate, source_of
-from .history import FEATURES, HAZARDS, SINKS, SOURCES, TARGET_FEATURES, History
+from .generate import Options, generate, source_of, worker_of
+from .history import FEATURES, HAZARDS, SINKS, SOURCES, TARGET_FEATURES, WORKERS, History
 from .oracle import Fault
 from .pipeline import Outcome, Pipeline
 from .runs import scratch_directory, seed_range
 from .servers import Servers, program_of
 from .shrink import shrink
 
-MAX_PRINTED_FAULTS = 12
+MAX_PRINTED_FAULTS = 40
 
 
 def names(text: str) -> list[str]:
-    if unknown := set(text.split(",")) - {*FEATURES, *TARGET_FEATURES, *HAZARDS, *SINKS, *SOURCES, "sqlite"}:
+    if unknown := set(text.split(",")) - {*FEATURES, *TARGET_FEATURES, *HAZARDS, *SINKS, *SOURCES, *WORKERS, "sqlite"}:
         raise argparse.ArgumentTypeError(f"unknown names: {', '.join(sorted(unknown))}")
     return text.split(",")
 
@@ -43,7 +43,13 @@ def arguments() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("seeds", nargs="*", type=seed_range, default=[range(1, 201)], help="such as 7 or 1-200 (the default)")
-    add("--without", type=names, action="extend", default=[], help="features, hazards, sinks and databases to omit")
+    add(
+        "--without",
+        type=names,
+        action="extend",
+        default=[],
+        help="features, hazards, sinks, databases and workers to omit",
+    )
     add("--hazard", choices=HAZARDS, help="use this hazard in every history whose source has it")
     add("--types", type=re.compile, default="", help="use only column types that match this regular expression")
     add("--shrink", type=float, default=60, metavar="SECONDS", help="time limit for shortening each failed history")
@@ -67,7 +73,9 @@ def run(history: History, servers: Servers, logs: Path | None = None) -> Outcome
         except Exception as error:  # The seed fails, and the remaining seeds still run.
             outcome = Outcome([Fault("test", type(error).__name__, detail=traceback.format_exc(-4))])
         if logs and outcome.faults:
-            shutil.copytree(directory, logs, ignore=shutil.ignore_patterns("data", "warehouse"), dirs_exist_ok=True)
+            shutil.copytree(
+                directory, logs, ignore=shutil.ignore_patterns("ottla-data*", "warehouse"), dirs_exist_ok=True
+            )
             (logs / "history.sql").write_text(f"{history}\n")
         return outcome
 
@@ -77,8 +85,8 @@ def passes(seed: int, history: History, servers: Servers, options: Options, args
     start, settings = time.monotonic(), history.settings
     outcome = run(history, servers, args.logs and args.logs / str(seed))
     print(
-        f"seed {seed} {'FAILED' if outcome.faults else 'ok'}: {settings.source}, {settings.converter}, "
-        f"JDBC to {settings.jdbc_target}, {len(history.tables)} tables, {outcome.events} events, "
+        f"seed {seed} {'FAILED' if outcome.faults else 'ok'}: {settings.source}, {settings.worker}, "
+        f"{settings.converter}, JDBC to {settings.jdbc_target}, {len(history.tables)} tables, {outcome.events} events, "
         f"{time.monotonic() - start:.1f} s{''.join(f', {name} stopped' for name in outcome.failures)}",
         flush=True,
     )
@@ -105,7 +113,7 @@ def main() -> int:
     for kind in missing:
         print(f"NOT RUN: pipelines with {kind}: the server is not installed; run `cargo xtask prepare` as root")
     options = Options(frozenset(args.without + missing), args.hazard, args.types)
-    seeds = [seed for seeds in args.seeds for seed in seeds if source_of(seed) not in options.without]
+    seeds = [seed for seeds in args.seeds for seed in seeds if not {source_of(seed), worker_of(seed)} & options.without]
     histories = {seed: generate(seed, options) for seed in seeds}
     if args.print:
         print("\n\n".join(f"-- seed {seed}\n{history}" for seed, history in histories.items()))

@@ -13,8 +13,10 @@ class Type:
     values: Values
     # Values that a record or a target may be unable to represent. A type without `values` is such a limit itself.
     limits: Values = ()
-    # Values that PostgreSQL stores out of line. They require REPLICA IDENTITY FULL.
+    # Values that PostgreSQL stores out of line.
     large: Values = ()
+    # Values that are limits unless a property of change capture selects another representation.
+    optional: Values = ()
     # Defaults that are expressions.
     expressions: Values = ()
     is_key: bool = False
@@ -29,6 +31,11 @@ class Type:
     def name(self) -> str:
         return self.spellings.split("|")[0]
 
+    def captured(self, sets_representations: bool) -> Type:
+        if sets_representations:
+            return replace(self, values=self.values + self.optional)
+        return replace(self, limits=self.limits + self.optional)
+
 
 def quoted(*texts: str) -> Values:
     return tuple("'" + text.replace("'", "''") + "'" for text in texts)
@@ -37,7 +44,13 @@ def quoted(*texts: str) -> Values:
 def integer(spellings: str, bits: int, *retyped: str) -> Type:
     low, high = (0, 2**bits - 1) if "unsigned" in spellings else (-(2 ** (bits - 1)), 2 ** (bits - 1) - 1)
     values = (7, 0, low, high, high // 2 + 1, max(low, -1))
-    return Type(spellings, tuple(map(str, values)), is_key=True, retyped=retyped)
+    signed, others = (tuple(str(value) for value in values if (value < 2**63) == fits) for fits in (True, False))
+    return Type(spellings, signed, optional=others, is_key=True, retyped=retyped)
+
+
+def incompressible(aggregate: str) -> Values:
+    """Different large values, each an aggregate of 400 numbers n."""
+    return tuple(f"(SELECT {aggregate} FROM generate_series({start}, {start + 399}) n)" for start in (1, 401, 801))
 
 
 def array(element: Type) -> Type:
@@ -45,7 +58,9 @@ def array(element: Type) -> Type:
     values = ("'{}'", *(f"ARRAY[{items}]::{element.name}[]" for items in lists))
     nested = f"ARRAY[[{element.values[0]}], [{element.values[-1]}]]::{element.name}[]"
     limits = (nested,) if element.name in ("integer", "text") else ()
-    return Type(f"{element.name}[]", values, limits, has_microseconds=element.has_microseconds)
+    aggregate = {"text": "array_agg(md5(n::text))", "float8": "array_agg(sqrt(n))"}.get(element.name)
+    large = incompressible(aggregate) if aggregate else ()
+    return Type(f"{element.name}[]", values, limits, large, has_microseconds=element.has_microseconds)
 
 
 WORDS = quoted("new", "", "aB", "Ab", "aB ", "it's", "00501", "NULL", "größe", "grösse")
@@ -88,7 +103,7 @@ def postgresql() -> list[Type]:
     infinite = quoted("infinity", "-infinity")
     not_finite = ("'NaN'", *infinite)
     distant = (*infinite, *quoted("0044-03-15 BC", "4713-01-01 BC", "10000-01-01", "294276-12-31"))
-    incompressible = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 400) n)"
+    texts = incompressible("string_agg(md5(n::text), '')")
     timestamp = Type("", MILLISECONDS, distant, expressions=("now()", "CURRENT_TIMESTAMP"), is_key=True)
     zoned = quoted("2026-03-04 15:30:00.5+05:45", "0001-01-01 00:00Z", "1883-01-01 12:00", "1969-12-31 23:59:59.9Z")
     elements = [
@@ -98,10 +113,10 @@ def postgresql() -> list[Type]:
         Type("real|float4|float(24)", (*SINGLES, "1e-45"), not_finite, retyped=("float8",)),
         Type("float8|double precision", (*DOUBLES, "5e-324"), not_finite),
         Type("boolean|bool", ("true", "false"), is_key=True),
-        Type("text", TEXTS, large=(incompressible,), expressions=("upper('x')", "'a' || 'b'"), is_key=True),
+        Type("text", TEXTS, large=texts, expressions=("upper('x')", "'a' || 'b'"), is_key=True),
         Type("varchar(20)|character varying(20)", TEXTS, is_key=True, wider=("text",)),
         Type("char(8)|character(8)", WORDS, is_key=True),
-        Type("bytea", tuple(f"'\\x{data}'" for data in BYTES), (f"{incompressible}::bytea",), is_key=True),
+        Type("bytea", tuple(f"'\\x{data}'" for data in BYTES), (f"{texts[0]}::bytea",), is_key=True),
         Type("date", DATES, distant, expressions=("CURRENT_DATE",), is_key=True, retyped=("timestamp(3)",)),
         replace(timestamp, spellings="timestamp(0)", values=SECONDS, wider=("timestamp(3)",)),
         replace(timestamp, spellings="timestamp(3)|timestamp(3) without time zone", retyped=("timestamp",)),
@@ -112,7 +127,7 @@ def postgresql() -> list[Type]:
         Type("timetz", quoted("15:30:00+02", "00:00:00.000001+15:59", "23:59:59-15:59")),
         Type("uuid", UUIDS, expressions=("gen_random_uuid()",), is_key=True),
         Type("json", DOCUMENTS, wider=("jsonb",)),
-        Type("jsonb", DOCUMENTS, large=(f"to_jsonb({incompressible})",)),
+        Type("jsonb", DOCUMENTS, large=tuple(f"to_jsonb({text})" for text in texts)),
         Type("inet", quoted("192.0.2.1", "2001:db8::1/64"), is_key=True),
         Type("int4range", quoted("[1,5)", "empty", "(,)")),
         replace(DECIMALS[0], limits=("'NaN'",)),
@@ -128,7 +143,6 @@ def postgresql() -> list[Type]:
     }
     others = {
         "money": ("1.50", "-92233720368547758.08", "92233720368547758.07", "-0.01"),
-        "interval": ("1 hour", "0", "-1 year 2 mons -3 days 04:05:06.789", "-0.000001 sec", "178000000 years"),
         "bit(1)": ("1", "0"),
         "bit(10)": ("1000000001", "0000000000", "0000000011"),
         "varbit(70)": ("101", "1" * 70),
@@ -143,16 +157,18 @@ def postgresql() -> list[Type]:
         "daterange": ("[2026-01-01,infinity)",),
         "tsrange": ("[2026-01-01 10:00,)",),
         "tstzrange": ("[2026-01-01 10:00+02,)",),
-        "int4multirange": ("{[1,2),[5,7)}", "{}"),
         "tsvector": ("a:1 cat:2B", ""),
-        "tsquery": ("a & !b",),
-        "jsonpath": ("$.a[*]",),
-        "pg_lsn": ("FFFFFFFF/FFFFFFFF",),
         "hstore": ("a=>1", "", '"a b"=>NULL, "\\""=>"é"'),
         "citext": ("aB", ""),
         "ltree": ("a.b.c", ""),
         "mood": ("new", "it's", "a,b", "😀"),
         "price": ("1.5", "-999.99"),
+    }
+    unknown = {
+        "int4multirange": ("{[1,2),[5,7)}", "{}"),
+        "tsquery": ("a & !b",),
+        "jsonpath": ("$.a[*]",),
+        "pg_lsn": ("FFFFFFFF/FFFFFFFF",),
         "pair": ('(1,"a b")', "(,)"),
     }
     return [
@@ -163,6 +179,12 @@ def postgresql() -> list[Type]:
         Type("numeric(3,-2)", (), ("12300", "-99900")),
         *(Type(name, quoted(*values), is_struct=True) for name, values in shapes.items()),
         *(Type(name, quoted(*values)) for name, values in others.items()),
+        *(Type(name, (), optional=quoted(*values)) for name, values in unknown.items()),
+        Type(
+            "interval",
+            quoted("1 hour", "0", "-0.000001 sec"),
+            optional=quoted("-1 year 2 mons -3 days 04:05:06.789", "178000000 years"),
+        ),
     ]
 
 

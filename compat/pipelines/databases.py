@@ -34,6 +34,10 @@ class Database(ABC):
     def __init__(self, kind: str, port: int, name: str) -> None:
         self.kind, self.port, self.name = kind, port, name
 
+    def jdbc_properties(self) -> dict[str, str]:
+        url = f"jdbc:{self.kind}://127.0.0.1:{self.port}/{self.name}"
+        return {"connection.url": url, "connection.user": USER, "connection.password": PASSWORD}
+
     @abstractmethod
     def run(self, statement: str, encoding: str = "utf8") -> list[tuple[Any, ...]]: ...
 
@@ -62,7 +66,8 @@ class Database(ABC):
         """The end of the log, as a file and a position."""
 
     @abstractmethod
-    def capture_properties(self, connector: str) -> dict[str, str]: ...
+    def capture_properties(self, connector: str, settings: Settings) -> dict[str, str]:
+        """Several connectors capture one database, so each needs its own slot or schema history."""
 
 
 class Postgresql(Database):
@@ -131,12 +136,12 @@ class Postgresql(Database):
     def position(self) -> tuple[str, int]:
         return "", int(self.run("SELECT pg_current_wal_insert_lsn() - '0/0'")[0][0])
 
-    def capture_properties(self, connector: str) -> dict[str, str]:
+    def capture_properties(self, connector: str, settings: Settings) -> dict[str, str]:
         return {
             "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
             "database.dbname": self.name,
             "slot.name": connector,
-            "interval.handling.mode": "string",
+            **({"interval.handling.mode": "string"} if settings.sets_representations else {}),
         }
 
 
@@ -209,13 +214,10 @@ class Mysql(Database):
         [(file, position, *_)] = self.run("SHOW BINARY LOG STATUS" if self.kind == "mysql" else "SHOW MASTER STATUS")
         return file, position
 
-    def capture_properties(self, connector: str) -> dict[str, str]:
+    def capture_properties(self, connector: str, settings: Settings) -> dict[str, str]:
         name = "mysql.MySqlConnector" if self.kind == "mysql" else "mariadb.MariaDbConnector"
         return {
             "connector.class": f"io.debezium.connector.{name}",
-            "database.include.list": self.name,
-            "database.server.id": str(sum(connector.encode())),
             "schema.history.internal.kafka.topic": f"history-of-{connector}",
-            "include.schema.changes": "false",
-            "bigint.unsigned.handling.mode": "precise",
+            **({"bigint.unsigned.handling.mode": "precise"} if settings.sets_representations else {}),
         }

@@ -18,7 +18,7 @@ def new_table(model: Model, width: int) -> Table:
     if model.uses("typed-keys", 0.7):
         typed = model.column(name, is_key=True)
         key = model.rng.choice(([*key, typed], [typed, *key], [typed]))
-    table = Table(name, key, [model.column(name) for _ in range(width)], model.rng.random() < 0.5)
+    table = Table(name, key, [model.column(name) for _ in range(width)], model.rng.random() < 0.25)
     model.tables.append(table)
     return table
 
@@ -116,8 +116,9 @@ def move(model: Model, table: Table) -> list[str]:
 
 def removable(model: Model, table: Table) -> Column | None:
     """Chooses a column that records can stop providing. A target may reject this for a NOT NULL column."""
-    required = [column for column in table.others if column.is_required and "required" in model.features]
-    columns = required or [column for column in table.others if not column.is_required]
+    others = [column for column in table.others if not column.is_large]
+    required = [column for column in others if column.is_required and "required" in model.features]
+    columns = required or [column for column in others if not column.is_required]
     if not columns:
         return None
     column = model.rng.choice(columns)
@@ -151,7 +152,7 @@ def rename(model: Model, table: Table) -> list[str]:
 
 
 def change_type(model: Model, table: Table, choices: list[tuple[Column, str]]) -> list[str]:
-    choices = [(column, name) for column, name in choices if name in model.types]
+    choices = [(column, name) for column, name in choices if name in model.types and not column.is_large]
     if not choices:
         return []
     column, name = model.rng.choice(choices)

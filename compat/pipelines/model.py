@@ -20,6 +20,8 @@ class Column:
     default: str | None = None
     # Whether the table was created without a column of this name.
     is_added: bool = False
+    # Whether it has TOASTed values. The source reads them again, so histories do not drop, rename or retype it.
+    is_large: bool = False
 
 
 @dataclass
@@ -40,7 +42,7 @@ class Model:
         # The manual documents that these modes cannot represent microseconds, or durations.
         is_exact = settings.time_mode != "connect" and (self.is_postgresql or settings.time_mode != "isostring")
         self.types = {
-            kind.name: kind
+            kind.name: kind.captured(settings.sets_representations)
             for kind in types_of(settings.source)
             if types.search(kind.name) and (is_exact or not kind.has_microseconds)
         }
@@ -48,6 +50,8 @@ class Model:
         limits = [(kind, value) for kind in self.types.values() for value in kind.limits if "limits" in features]
         self.limited_type: Type | None
         self.limited_type, self.limit = rng.choice(limits) if limits else (None, "")
+        # How likely a value of that type is the limit. It is 0 until the targets have been compared twice.
+        self.limit_chance = 0.0
         self.tables: list[Table] = []
         self.structs: list[str] = []
         self.arrays: list[str] = []
@@ -102,12 +106,15 @@ class Model:
         kinds = [kind for kind in self.types.values() if kind.values and (kind.is_key or not is_key)]
         if self.uses("retype", 0.5):
             kinds = [kind for kind in kinds if kind.retyped] or kinds
-        elif self.limited_type and not is_key and self.rng.random() < 0.2:
-            kinds = [self.limited_type]
+        elif (limited := self.limited_type) and not is_key and self.rng.random() < max(self.limit_chance, 0.2):
+            kinds = [limited] if limited.values or self.limit_chance else kinds
+        elif not is_key and self.uses("large-values", 0.2):
+            kinds = [kind for kind in kinds if kind.large] or kinds
         elif self.uses("alter", 0.15):
             kinds = [kind for kind in kinds if kind.wider] or kinds
         kind = self.rng.choice(kinds or [ID])
         column = Column(self.column_name(kind), kind, is_key or self.rng.random() < 0.25)
+        column.is_large = bool(kind.large) and not is_key and "large-values" in self.features
         if self.uses("defaults", 0.5):
             column.default = self.default(kind)
         if kind.limits and not kind.values:
@@ -138,10 +145,11 @@ class Model:
             return str(next(self.numbers))
         if not column.is_required and self.rng.random() < 0.2:
             return "NULL"
-        if kind is self.limited_type and column in table.others and (not kind.values or self.rng.random() < 0.2):
+        is_limited = kind is self.limited_type and column in table.others
+        if is_limited and (not kind.values or self.rng.random() < self.limit_chance):
             self.risks.append(Risk(table.name, (column.name,)))
             return self.limit
-        return self.rng.choice(kind.values + (kind.large if table.logs_old_rows and column in table.others else ()))
+        return self.rng.choice(kind.large if column.is_large and self.rng.random() < 0.5 else kind.values)
 
     def insert(self, table: Table, count: int = 1, verb: str = "INSERT") -> str:
         columns = table.key + [column for column in table.others if not column.default or self.rng.random() < 0.8]

@@ -1,5 +1,7 @@
 """Compares topics and targets with the rows that the source database returned. It performs no I/O."""
 
+import base64
+import json
 import os
 import re
 from collections import defaultdict
@@ -8,15 +10,18 @@ from dataclasses import dataclass, field
 
 from .databases import Definition
 from .history import CAPTURE, REVISION, ROW_ID, Risk, Settings
-from .topics import Event
-from .values import ZERO_DATE, Column, Row, of_source, of_target
+from .topics import Event, Record
+from .values import Column, Row, from_schemaless, of_source, of_target
 
 # An error states a remedy if one of its clauses is an instruction.
 REMEDY = re.compile(
-    r"(?:[:;,.]|\bor|\band) (?:add|alter|change|convert|correct|create|declare|drop|exclude|make|recreate|remove|rename"
-    r"|reset|replace|run|set|take|use|widen) ",
+    r"(?:[:;,.]|\bor|\band) (?:add|alter|cast|change|convert|correct|create|declare|drop|exclude|give|make"
+    r"|recreate|remove|rename|reset|replace|run|set|take|use|widen) ",
     re.IGNORECASE,
 )
+# PostgreSQL can store a value of this many bytes out of line, and then omits it from the log while it is unchanged.
+TOAST_BYTES = 2000
+PLACEHOLDER = b"__debezium_unavailable_value"
 
 
 @dataclass(frozen=True)
@@ -49,7 +54,8 @@ class SourceTable:
     rows: dict[int, Image] = field(default_factory=dict)
     # The images of each row ID and revision. There are several if the table was altered between two writes.
     versions: dict[tuple[object, object], list[Image]] = field(default_factory=lambda: defaultdict(list))
-    truncated: set[int] = field(default_factory=set)
+    # All images, in the order of their first appearance.
+    images: list[Image] = field(default_factory=list)
 
     def observe(self, definition: Definition, rows: list[Row]) -> None:
         self.definition = definition
@@ -58,9 +64,23 @@ class SourceTable:
             images = self.versions[image.row[ROW_ID], image.row[REVISION]]
             if not images or images[-1].definition != definition:
                 images.append(image)
+                self.images.append(image)
 
     def images_of(self, row: Row) -> list[Image]:
         return self.versions.get((row.get(ROW_ID), row.get(REVISION)), [])
+
+    def successors(self, image: Image) -> Iterator[Image]:
+        """The later versions of a row, and of other rows that have taken its key."""
+        for later in self.images[self.images.index(image) + 1 :]:
+            has_key = all(later.row.get(name) == image.row[name] for name in image.definition.key)
+            if has_key or later.row[ROW_ID] == image.row[ROW_ID]:
+                yield later
+
+
+def is_placeholder(value: object) -> bool:
+    """Whether a value stands for one that the source could not read."""
+    forms = (PLACEHOLDER.decode(), PLACEHOLDER.hex(), base64.b64encode(PLACEHOLDER).decode(), str([*PLACEHOLDER]))
+    return any(form in repr(value) for form in forms)
 
 
 def mentions(text: str, name: str) -> bool:
@@ -71,15 +91,32 @@ def mentions(text: str, name: str) -> bool:
 
 def judge_failure(connector: str, error: str, risks: Iterable[Risk]) -> Iterator[Fault]:
     permitted = [risk for risk in risks if connector in risk.connectors]
-    of_table = [risk for risk in permitted if mentions(error, risk.table)]
     if not permitted:
         yield Fault(connector, "failed on a supported history", detail=error)
-    elif not of_table:
-        yield Fault(connector, "failed without naming the table", detail=error)
-    elif not any(not risk.columns or any(mentions(error, name) for name in risk.columns) for risk in of_table):
-        yield Fault(connector, "failed without naming the column", detail=error)
+    elif not any(mentions(error, name) for risk in permitted for name in risk.columns or (risk.table,)):
+        yield Fault(connector, "failed without naming the column or table of a hazard", detail=error)
     elif not REMEDY.search(error):
         yield Fault(connector, "failed without naming a remedy", detail=error)
+
+
+def judge_retention(topic: str, properties: dict[str, str], retention_ms: int) -> Iterator[Fault]:
+    """The topic of a table with a key keeps its rows forever, and every event for as long as other topics do."""
+    policy, lag = properties["cleanup.policy"], int(properties["min.compaction.lag.ms"])
+    if policy != "compact" or lag < retention_ms:
+        yield Fault(CAPTURE, "topic loses rows or events", detail=f"{topic}: {policy}, min.compaction.lag.ms={lag}")
+
+
+def flat_events(table: SourceTable, records: list[Record]) -> Iterator[Event]:
+    """Rows in JSON without schemas, whose keys are strings. Only a tombstone deletes."""
+    for offset, record in enumerate(records):
+        key = {"text": record.key}
+        if record.value is None:
+            yield Event(offset, "d", key, b"", {})
+        elif row := json.loads(record.value):
+            images = [image for image in table.images_of(row) if image.row.keys() == row.keys()]
+            columns = images[0].definition.columns if images else ()
+            row |= {column.name: from_schemaless(column, row[column.name]) for column in columns}
+            yield Event(offset, "u", key, b"", row, record.is_superseded)
 
 
 def implied_rows(events: Iterable[Event]) -> list[Row]:
@@ -128,29 +165,32 @@ class Comparison:
     connector: str
     table: SourceTable
     settings: Settings
-    warnings: list[str]
     excluded: tuple[str, ...] = ()
-    has_null_arrays: bool = True
 
     def fault(self, kind: str, detail: str, column: str = "") -> Fault:
         return Fault(self.connector, kind, self.table.name, column, detail)
 
-    def has_warning(self, word: str) -> bool:
-        return any(mentions(line, self.table.name) and mentions(line.lower(), word.lower()) for line in self.warnings)
-
     def is_equal(self, column: Column, source: object, target: object) -> bool:
-        expected, found = of_source(column, source, self.settings), of_target(column, target, self.settings)
-        if expected == ZERO_DATE:
-            # Debezium's format has null or the epoch for these dates, which is acceptable only with a warning.
-            return found in (None, 0) and self.has_warning(column.name)
-        if expected is None and column.is_array and not self.has_null_arrays:
-            return found == []
-        return expected == found
+        return of_source(column, source, self.settings) == of_target(column, target, self.settings)
 
-    def values(self, image: Image, row: Row) -> Iterator[Fault]:
+    def is_read_later(self, image: Image, column: Column, event: Event) -> bool:
+        """Whether an event has what the source finds when it reads a TOASTed value again."""
+        if self.settings.source != "postgresql" or len(repr(image.row[column.name])) < TOAST_BYTES:
+            return False
+        found = event.row.get(column.name)
+        # The JDBC sink leaves the column as it was, and an array of doubles has no placeholder.
+        if event.is_superseded and (is_placeholder(found) or self.connector == "jdbc" or column.family == "double"):
+            return True
+        later = [each.row[column.name] for each in self.table.successors(image) if column.name in each.row]
+        return any(self.is_equal(column, value, found) for value in later)
+
+    def values(self, image: Image, row: Row, event: Event | None = None) -> Iterator[Fault]:
+        """Without an event, the row is part of a final state."""
         for column in image.definition.columns:
             source, target = image.row[column.name], row.get(column.name)
-            if column.name not in self.excluded and not self.is_equal(column, source, target):
+            if column.name in self.excluded or self.is_equal(column, source, target):
+                continue
+            if not (event and self.is_read_later(image, column, event)):
                 found = f"{target!r:.200}" if column.name in row else "no such column"
                 detail = f"{column.declared:.60} is {source!r:.200}, found {found} ({ROW_ID} {row[ROW_ID]})"
                 yield self.fault("wrong value", detail, column.name)
@@ -161,16 +201,9 @@ class Comparison:
             if event.operation in "dt":
                 continue
             if images := self.table.images_of(event.row):
-                yield from min((list(self.values(image, event.row)) for image in images), key=len)
+                yield from min((list(self.values(image, event.row, event)) for image in images), key=len)
             else:
                 yield self.fault("row never existed", f"{event.row!r:.300}")
-
-    def without_truncated(self, rows: list[Row]) -> Iterator[Fault]:
-        """Like `state`, for a sink. ExtractNewRecordState drops truncate events, which requires a warning."""
-        kept = [row for row in rows if row.get(ROW_ID) not in self.table.truncated]
-        if len(kept) < len(rows) and not (self.has_warning("truncate") or self.has_warning("truncated")):
-            yield self.fault("truncated rows remain without a warning", "")
-        yield from self.state(kept)
 
     def state(self, rows: list[Row]) -> Iterator[Fault]:
         missing = dict(self.table.rows)

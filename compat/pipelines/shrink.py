@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
-from .history import Change, Control, History, Step
+from .history import CAPTURE, SINKS, Change, Control, History, Step
 from .oracle import Fault, mentions
 
 
@@ -32,6 +32,8 @@ def shrink(history: History, fault: Fault, reproduces: Callable[[History], bool]
 
     sinks = tuple(sink for sink in history.settings.sinks if sink == fault.connector)
     accept(replace(history, settings=replace(history.settings, sinks=sinks)))
+    if fault.connector in (CAPTURE, *SINKS):
+        accept(replace(history, settings=replace(history.settings, polling=None, prepared=(), has_mirror=False)))
     tables = {table for table in history.tables if mentions(fault.table or fault.detail, table)}
     own = tuple(step for step in history.steps if isinstance(step, Control) or tables.issuperset(step.tables))
     accept(replace(history, steps=own))

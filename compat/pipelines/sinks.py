@@ -14,9 +14,8 @@ import pyarrow
 from launcher import HTTP, TIMEOUT_S
 from pyiceberg.table import StaticTable
 
-from .databases import PASSWORD, TARGET, USER, Database, Definition
-from .history import REVISION, ROW_ID, TIME_KEY, TIME_TABLE, History, Settings
-from .time_keys import are_strings, merging_sinks
+from .databases import TARGET, Database, Definition
+from .history import TIME_KEY, TIME_TABLE, History, Settings
 from .values import DAY, Column, Microseconds, Row
 
 OFFSET, DELETED, TOPIC = "__offset", "__deleted", "__topic"
@@ -52,8 +51,10 @@ def from_local(text: str, zone: str) -> Microseconds:
 
 def storage_of(column: Column, settings: Settings) -> str:
     """The kind of target column that can store the field of a source column."""
-    if column.family == "integer" and column.declared.startswith("bigint") and "unsigned" in column.declared:
+    if settings.sets_representations and re.match(r"bigint.* unsigned", column.declared):
         return "decimal"
+    if column.family == "interval" and not settings.sets_representations:
+        return "integer"
     if column.family == "decimal" and settings.decimal_mode == "string":
         return "text"
     if column.family in TEMPORAL and settings.time_mode == "isostring":
@@ -79,7 +80,6 @@ def changes_field(old: Column, new: Column) -> bool:
 class Sink(ABC):
     name: str
     appends = True
-    has_null_arrays = True
 
     def __init__(self, history: History, excluded: tuple[str, ...]) -> None:
         self.settings, self.tables, self.excluded = history.settings, history.tables, excluded
@@ -98,28 +98,18 @@ class Sink(ABC):
         """Creates a target table, unless the connector does."""
         return
 
-    def changes_time_key(self) -> bool:
-        return False
-
     def properties(self) -> dict[str, str]:
         kafka = "org.apache.kafka.connect.transforms"
-        mode = "rewrite" if self.appends else "tombstone"
-        chain = {
-            "row": {"type": "io.debezium.transforms.ExtractNewRecordState", "delete.tombstone.handling.mode": mode}
-        }
+        chain = {"row": {"type": "io.debezium.transforms.ExtractNewRecordState"}}
         if self.excluded:
             chain["exclude"] = {"type": f"{kafka}.ReplaceField$Value", "exclude": ",".join(self.excluded)}
         if self.appends:
+            # A target that only appends needs a row for each delete, and the order of its rows.
+            chain["row"]["delete.tombstone.handling.mode"] = "rewrite"
             chain["origin"] = {"type": f"{kafka}.InsertField$Value", "offset.field": OFFSET, "topic.field": TOPIC}
-        exact = {"replace.null.with.default": "false"}
-        properties = {"topics": ",".join(self.tables), "transforms": ",".join(chain), **exact}
+        properties = {"topics": ",".join(self.tables), "transforms": ",".join(chain)}
         for alias, own in chain.items():
-            properties |= {f"transforms.{alias}.{name}": value for name, value in (own | exact).items()}
-        # The default must accept keys that stay distinct.
-        properties["allow.lossy.conversions"] = "auto" if self.settings.time_keys else "false"
-        if self.name in merging_sinks(self.settings):
-            # By default, a restarted worker does not detect collisions with earlier keys.
-            properties["allow.lossy.keys"] = "false"
+            properties |= {f"transforms.{alias}.{name}": value for name, value in own.items()}
         return properties | self.own_properties()
 
 
@@ -127,18 +117,16 @@ class Jdbc(Sink):
     name = "jdbc"
     appends = False
 
-    def __init__(self, history: History, url: str) -> None:
+    def __init__(self, history: History, connection: dict[str, str]) -> None:
         has_arrays = history.settings.jdbc_target == "postgresql"
         super().__init__(history, history.structs + (() if has_arrays else history.arrays))
-        self.url = url
+        self.connection = connection
 
     def own_properties(self) -> dict[str, str]:
-        return {
+        return self.connection | {
             "connector.class": "io.confluent.connect.jdbc.JdbcSinkConnector",
-            "connection.url": self.url,
             "insert.mode": "upsert",
             "pk.mode": "record_key",
-            "delete.enabled": "true",
             "auto.create": "true",
             "auto.evolve": "true",
         }
@@ -154,20 +142,10 @@ class Jdbc(Sink):
 
 class JdbcServer(Jdbc):
     def __init__(self, history: History, database: Database) -> None:
-        url = f"jdbc:{database.kind}://127.0.0.1:{database.port}/{TARGET}?user={USER}&password={PASSWORD}"
-        super().__init__(history, url)
+        zone = history.settings.time_zone
+        super().__init__(history, database.jdbc_properties() | ({} if zone == "UTC" else {"db.timezone": zone}))
         self.database = database
         database.clear()
-
-    def own_properties(self) -> dict[str, str]:
-        return super().own_properties() | {"db.timezone": self.settings.time_zone}
-
-    def changes_time_key(self) -> bool:
-        return are_strings(self.settings)
-
-    def create(self, table: str, source: Definition) -> None:
-        if table == TIME_TABLE and self.changes_time_key():
-            self.database.run(f"CREATE TABLE {table} ({ROW_ID} int, {REVISION} int, {TIME_KEY} timestamp PRIMARY KEY)")
 
     def rows(self, table: str, columns: tuple[Column, ...]) -> list[Row]:
         own = self.database.definition(table).columns
@@ -180,6 +158,9 @@ class JdbcServer(Jdbc):
     def widen(self, table: str, column: Column) -> bool:
         existing = [own.name for own in self.database.definition(table).columns]
         if not self.settings.migrates_target or column.name not in existing:
+            return False
+        # An integer column would mix two units of time.
+        if storage_of(column, self.settings) in TEMPORAL and self.settings.time_mode != "connect":
             return False
         is_postgresql = self.database.kind == "postgresql"
         kinds = {"decimal": "decimal(60,6)", "double": "double precision", "text": "text"}
@@ -194,10 +175,11 @@ class JdbcServer(Jdbc):
 class JdbcSqlite(Jdbc):
     def __init__(self, history: History, directory: Path) -> None:
         self.file = directory / "target.sqlite"
-        super().__init__(history, f"jdbc:sqlite:{self.file}")
+        super().__init__(history, {"connection.url": f"jdbc:sqlite:{self.file}"})
 
     def follow(self, table: str, old: dict[str, Column], changed: list[Column]) -> list[str]:
-        decimals = [column for column in changed if storage_of(column, self.settings) == "decimal"]
+        # The connector creates a TEXT column for a long decimal, but does not alter an existing NUMERIC column.
+        decimals = [new for new in changed if new.name in old and storage_of(new, self.settings) == "decimal"]
         precisions = {column.name: re.search(r"\d+", column.declared) for column in decimals}
         too_long = [name for name, digits in precisions.items() if not digits or int(digits[0]) > SQLITE_DIGITS]
         return super().follow(table, old, changed) + too_long
@@ -245,10 +227,9 @@ class Iceberg(Sink):
 
 class ClickHouse(Sink):
     name = "clickhouse"
-    has_null_arrays = False
 
     def __init__(self, history: History, port: int) -> None:
-        super().__init__(history, history.structs)
+        super().__init__(history, history.structs + (() if history.settings.has_clickhouse_arrays else history.arrays))
         self.port = port
         self.run(f"DROP DATABASE IF EXISTS {TARGET} SYNC")
         self.run(f"CREATE DATABASE {TARGET}")
@@ -274,14 +255,12 @@ class ClickHouse(Sink):
         data = self.run(f"SELECT * FROM {TARGET}.{table} {final} SETTINGS output_format_arrow_string_as_string = 0")
         return arrow_rows(pyarrow.ipc.open_stream(data).read_all()) if data else []
 
-    def changes_time_key(self) -> bool:
-        return self.settings.time_keys == "fractions"
-
     def quote(self, name: str) -> str:
         return "`" + name.replace("`", "``") + "`"
 
     def declaration(self, column: Column) -> str:
-        digits = 0 if column.name == TIME_KEY else 3 if column.scale <= 3 else 6
+        has_seconds = column.name == TIME_KEY and self.settings.time_keys == "fractions"
+        digits = 0 if has_seconds else 3 if column.scale <= 3 else 6
         kinds = {
             "integer": "Int64",
             "decimal": f"Decimal(76, {max(column.scale, 0) if column.family == 'decimal' else 0})",
@@ -309,4 +288,5 @@ class ClickHouse(Sink):
         for column in columns:
             verb = "MODIFY COLUMN" if column.name in old else "ADD COLUMN IF NOT EXISTS"
             self.run(f"ALTER TABLE {TARGET}.{table} {verb} {self.declaration(column)}")
-        return []
+        # ClickHouse has no nullable arrays.
+        return [column.name for column in changed if column.is_array and column.name not in self.excluded]

@@ -1,8 +1,7 @@
-"""Generates a table whose keys lose their UTC offset or their fractional seconds in a target."""
+"""Generates a table whose keys a target cannot store: in a repeated hour, or with fractional seconds."""
 
 import random
-from datetime import UTC, datetime, timedelta, timezone
-from zoneinfo import ZoneInfo
+from datetime import UTC, datetime, timedelta
 
 from .history import REVISION, ROW_ID, TIME_KEY, TIME_TABLE, Change, Risk, Settings
 
@@ -13,19 +12,8 @@ ZONES = {
     "Australia/Lord_Howe": datetime(2026, 4, 4, 15, tzinfo=UTC),
 }
 # Each kind of key, with the seconds between consecutive keys.
-KINDS = {
-    "fractions": 0.25,
-    "repeated-hour": 1800,
-    "constant-offsets": 1800,
-    "seasonal-offsets": 86_400,
-    "mixed-offsets": 1800,
-}
+KINDS = {"fractions": 0.25, "repeated-hour": 1800}
 ROWS = 6
-
-
-def are_strings(settings: Settings) -> bool:
-    """Whether the keys are strings with UTC offsets, which the JDBC sink writes to a column without a time zone."""
-    return settings.time_keys.endswith("offsets")
 
 
 def key(settings: Settings, row: int) -> str:
@@ -33,26 +21,14 @@ def key(settings: Settings, row: int) -> str:
     if settings.time_keys == "fractions":
         # A local time that repeats would be read from the JDBC target as the later instant.
         instant += timedelta(days=1)
-    if not are_strings(settings):
-        return str(instant.replace(tzinfo=None))
-    zone = timezone(timedelta(hours=9)) if settings.time_keys == "constant-offsets" else ZoneInfo(settings.time_zone)
-    return instant.astimezone(zone).isoformat()
-
-
-def merging_sinks(settings: Settings) -> tuple[str, ...]:
-    """The sinks that may fail, because their targets would store two of the keys in one row."""
-    if settings.time_keys == "fractions" and settings.sorts_by_key:
-        return ("clickhouse",)
-    if settings.time_keys in ("repeated-hour", "mixed-offsets") and settings.jdbc_target != "sqlite":
-        return ("jdbc",)
-    return ()
+    return str(instant.replace(tzinfo=None))
 
 
 def create(settings: Settings) -> Change:
-    timestamp = "timestamp(3)" if settings.source == "postgresql" else "datetime(3)"
-    kind = "varchar(40)" if are_strings(settings) else timestamp
+    kind = "timestamp(3)" if settings.source == "postgresql" else "datetime(3)"
     statement = f"CREATE TABLE {TIME_TABLE} ({ROW_ID} int, {REVISION} int, {TIME_KEY} {kind} PRIMARY KEY)"
-    return Change((TIME_TABLE,), (statement,), (Risk(TIME_TABLE, (TIME_KEY,), merging_sinks(settings)),))
+    sink = "clickhouse" if settings.time_keys == "fractions" else "jdbc"
+    return Change((TIME_TABLE,), (statement,), (Risk(TIME_TABLE, (TIME_KEY,), (sink,)),))
 
 
 def writes(rng: random.Random, settings: Settings) -> list[Change]:

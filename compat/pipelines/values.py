@@ -44,11 +44,13 @@ TEMPORAL = re.compile(
     r"(?:(?P<year>[+-]?\d{4,})-(?P<month>\d\d)-(?P<day>\d\d)[ T]?)?"
     r"(?P<clock>-?\d+:[\d:.]+)?(?:Z|(?P<zone>[+-][\d:]+))?(?P<bc> BC)?"
 )
-# Debezium's representations of PostgreSQL's infinite timestamps.
+# Debezium's representations of PostgreSQL's infinite timestamps, and Ottla's of infinite dates.
 INFINITIES: dict[int | str, str] = {
     **dict.fromkeys(("infinity", 2**63 - 1, 9223372036825200000, "+292278994-08-16T23:00:00Z"), "infinity"),
     **dict.fromkeys(("-infinity", -(2**63), -9223372036832400000, "-292275055-05-16T23:00:00Z"), "-infinity"),
 }
+INFINITE_DAYS = {2146033979: "infinity", 2**31 - 1: "infinity", -2147472691: "-infinity"}
+# No value of a record equals this.
 ZERO_DATE = "a date with a zero month or day"
 
 
@@ -118,13 +120,17 @@ def temporal(column: Column, value: Any, mode: str) -> int | str:
         return value.count
     if isinstance(value, str) and re.fullmatch(r"-?\d+", value):
         value = int(value)
+    if column.family == "date" and value in INFINITE_DAYS:
+        return INFINITE_DAYS[value]
     if value in INFINITIES:
         return INFINITIES[value]
     return value * unit_of(column, mode) if isinstance(value, int) else parse_time(value)
 
 
-def interval(text: str) -> tuple[Decimal, ...]:
-    """The months, days and seconds of an ISO 8601 duration."""
+def interval(value: str | int) -> tuple[Decimal, ...]:
+    """The months, days and seconds of an ISO 8601 duration, or of a number of microseconds."""
+    if re.fullmatch(r"-?\d+", text := str(value)):
+        return Decimal(), Decimal(), Decimal(text) / SECOND
     long, _, short = text.partition("T")
     parts = {unit: Decimal(number) for number, unit in re.findall(r"(-?[\d.]+)(\w)", long + short.lower())}
     years, months, days, hours, minutes, seconds = (parts.get(unit, Decimal()) for unit in "YMDhms")
@@ -184,6 +190,8 @@ def scalar(column: Column, value: Any, settings: Settings) -> object:
         case "bytes" | "other" if settings.binary_mode != "bytes":
             text = value.decode() if isinstance(value, bytes) else value
             return bytes.fromhex(text) if settings.binary_mode == "hex" else base64.b64decode(text, validate=True)
+        case "other" if isinstance(value, str):
+            return value.encode()
         case "text" if isinstance(value, int):
             return str(value)
         case _:
@@ -196,6 +204,17 @@ def normalize(column: Column, value: Any, settings: Settings) -> object:
     if column.is_array and isinstance(value, list):
         return [normalize(column, element, settings) for element in value]
     return scalar(column, value, settings)
+
+
+def from_schemaless(column: Column, value: Any) -> Any:
+    """Decodes the Base64 that JSON without a schema has in place of bytes and decimals."""
+    if isinstance(value, list):
+        return [from_schemaless(column, element) for element in value]
+    if isinstance(value, dict):
+        return value | {name: base64.b64decode(value[name]) for name in ("wkb", "value") if value.get(name)}
+    if isinstance(value, str) and column.family == "decimal":
+        return unscaled(base64.b64decode(value), 2 if column.declared == "money" else column.scale)
+    return base64.b64decode(value) if isinstance(value, str) and column.family in ("bytes", "bits") else value
 
 
 def of_source(column: Column, value: Any, settings: Settings) -> object:

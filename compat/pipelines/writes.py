@@ -27,6 +27,23 @@ def update_key(model: Model, table: Table) -> list[str]:
     return [model.update(table, [model.rng.choice(table.key)], model.one_row(table))]
 
 
+def update_beside_large(model: Model, table: Table) -> list[str]:
+    """Changes that leave a TOASTed value as it is, so that the log does not contain it."""
+    if not (columns := [column for column in table.others if column.is_large]):
+        return []
+    column, insert = model.rng.choice(columns), model.insert(table)
+    row = f" WHERE {ROW_ID} = {table.rows[-1]}"
+    first, second = (
+        model.update(table, [], f", {model.quote(column.name)} = {value}{row}")
+        for value in model.rng.sample(column.type.large, 2)
+    )
+    rekeyed, delete = model.update(table, table.key[-1:], row), f"DELETE FROM {table.name}{row}"
+    endings = [[], [second], [delete]]
+    if "key-updates" in model.features:
+        endings += [[rekeyed], [rekeyed, delete]]
+    return [insert, first, model.update(table, [], row), *model.rng.choice(endings)]
+
+
 def transaction(model: Model, table: Table, other: Table) -> list[str]:
     body = [statement for each in (table, other, table) for statement in write(model, each)]
     return [model.spell("BEGIN", "START TRANSACTION"), *body, "COMMIT"]
@@ -64,6 +81,7 @@ def incomplete_log(model: Model, table: Table) -> list[str]:
 
 
 def truncate(model: Model, table: Table) -> list[str]:
+    model.risks.append(Risk(table.name))
     table.rows.clear()
     return [f"{model.spell('TRUNCATE TABLE', 'TRUNCATE')} {model.table_name(table.name)}"]
 

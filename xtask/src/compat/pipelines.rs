@@ -12,8 +12,9 @@ use crate::suites::{Build, alone};
 /// Its name on the command line.
 pub(crate) const NAME: &str = "pipelines";
 
-/// One seed for each source database, with both converters, restarts and kills. MySQL starts slowest and is last.
-const QUICK_SEEDS: [&str; 3] = ["12", "88", "68"];
+/// One seed for each source database, with both workers, both converters, restarts, kills, TOASTed values, a late
+/// commit, a `TRUNCATE` and most cases of `records.py`. MySQL starts slowest and is last.
+const QUICK_SEEDS: [&str; 3] = ["81", "7", "56"];
 
 /// The seeds of each part of the deep tests.
 pub(crate) const DEEP_SEEDS: [&str; 4] = ["1-50", "51-100", "101-150", "151-200"];
