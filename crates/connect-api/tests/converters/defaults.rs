@@ -42,3 +42,21 @@ fn a_header_that_is_not_text_keeps_its_bytes() {
         assert_eq!(now(converter.to_bytes("t", &added)).unwrap().unwrap(), b"text");
     }
 }
+
+#[test]
+fn a_number_without_a_schema_is_rounded_only_on_request() {
+    let read = |number: &str, rounds| {
+        let json = converter("Json", &[("schemas.enable", "false"), ("allow.lossy.conversions", rounds)]);
+        now(json.to_data("t", Some(format!(r#"{{"amount":[{number}]}}"#).as_bytes())))
+    };
+    for double in [0.1_f64, 0.1 + 0.2, 1.0 / 3.0, -2.5e-300, 1e23, 0.0] {
+        for text in [format!("{double:?}"), format!("{double:.16e}"), format!("{double:.30e}")] {
+            assert!(read(&text, "false").is_ok(), "{text}");
+        }
+    }
+    assert!(read("19.990000000000000000", "false").is_ok());
+    for text in ["12345678901234567.89", "0.1234567890123456789012", "9007199254740993.0", "1e999"] {
+        assert!(read(text, "false").unwrap_err().message.starts_with("amount: "), "{text}");
+        assert!(read(text, "true").is_ok());
+    }
+}

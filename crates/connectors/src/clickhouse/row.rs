@@ -47,8 +47,10 @@ impl Table<'_> {
         to.is_key = column.is_some_and(|column| column.is_key);
         let member = match (column, member) {
             (Some(column), Value::Null) if !column.is_nullable() && !self.replaces_null => {
+                let is_collection = ["Array(", "Map("].iter().any(|kind| column.declared.starts_with(kind));
+                let remedy = if is_collection { "exclude the field with ReplaceField" } else { "make it Nullable" };
                 return Err(DataError::new(format!(
-                    "table {}, column {name} ({}): the column cannot store null: make it Nullable, or add \
+                    "table {}, column {name} ({}): the column cannot store null: {remedy}, or add \
                      {NULL_AS_DEFAULT}=1 to clickhouseSettings to store its default",
                     self.name, column.declared
                 )));

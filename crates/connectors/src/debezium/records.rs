@@ -172,9 +172,10 @@ impl Records {
         }
     }
 
-    /// The error that stops the task at the truncation of a table or of a partition. It also ends a catch-up, because
+    /// The error that stops the task at the truncation of tables or of a partition. It also ends a catch-up, because
     /// a snapshot does not delete rows.
-    pub(crate) fn truncated(&self, table: &TableId, is_partition: bool) -> DataError {
+    pub(crate) fn truncated(&self, tables: &[TableId], is_partition: bool) -> DataError {
+        let table = tables.iter().map(TableId::to_string).collect::<Vec<_>>().join(" and table ");
         self.output.need_user();
         let (cause, other) = match is_partition {
             true => (format!("a partition of table {table} was dropped or truncated"), ""),
@@ -185,7 +186,7 @@ impl Records {
         };
         DataError::new(format!(
             "{cause}, and its copies still have the rows. Let the sinks catch up, delete these rows from the copies, and \
-             set skipped.operations=t to continue{other}"
+             set skipped.operations=t to continue. The worker then only logs truncations, including any that follow this one{other}"
         ))
     }
 

@@ -4,7 +4,7 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Logical, Schema, Type};
 
 use super::table::TableName;
-use super::value::Cell;
+use super::value::{Cell, is_variable_decimal};
 
 /// An expression that fails with error 1242 when it is evaluated. MySQL has no function that raises an error.
 pub(super) const MYSQL_FAIL: &str = "(SELECT 1 UNION ALL SELECT 2)";
@@ -219,6 +219,7 @@ impl Sql {
             Type::Array(element) if self.dialect == Dialect::Postgres => {
                 return Ok(format!("{}[]", self.kind(element, None)?));
             }
+            Type::Struct(_) if is_variable_decimal(schema) => ("DECIMAL", "LONGTEXT", "TEXT"),
             Type::Array(_) | Type::Map(..) | Type::Struct(_) => {
                 return Err(DataError::new(
                     "its type has no matching column type; use the Flatten transformation to flatten structs, or ReplaceField to exclude the field",
@@ -248,7 +249,7 @@ fn is_long_in_mysql(schema: &Schema) -> bool {
             scale > MYSQL_SCALE
                 || precision(schema).is_some_and(|digits| digits.saturating_sub(scale.min(0)) > MYSQL_PRECISION)
         }
-        _ => matches!(schema.kind, Type::String | Type::Bytes),
+        _ => matches!(schema.kind, Type::String | Type::Bytes) || is_variable_decimal(schema),
     }
 }
 

@@ -45,6 +45,11 @@ pub(super) enum Cell {
     Array(Vec<Cell>),
 }
 
+/// Whether a schema is that of change data capture for a `numeric` column without a scale.
+pub(super) fn is_variable_decimal(schema: &Schema) -> bool {
+    schema.name.as_deref() == Some("io.debezium.data.VariableScaleDecimal")
+}
+
 impl Cell {
     /// The value of a field.
     ///
@@ -73,9 +78,16 @@ impl Cell {
                 }
                 _ => return Err(DataError::new("the value is an array, but its schema is not")),
             },
+            Value::Struct(parts) if is_variable_decimal(schema) => match &parts[..] {
+                [Value::Int32(scale), Value::Bytes(bytes)] => {
+                    return Self::of_logical(Logical::Decimal { scale: *scale }, &Value::Bytes(bytes.clone()));
+                }
+                _ => return Err(DataError::new("the value does not match its type VariableScaleDecimal")),
+            },
             Value::Null | Value::Map(_) | Value::Struct(_) => {
                 return Err(DataError::new(
-                    "a map or struct cannot be stored in a column; use the Flatten transformation to flatten structs",
+                    "a map or struct cannot be stored in a column; expand a struct into columns of its own with the \
+                     Flatten transformation, or exclude the field with ReplaceField",
                 ));
             }
         })

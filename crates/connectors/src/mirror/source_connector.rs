@@ -76,7 +76,7 @@ impl SourceConnector {
             let (side, topic) = self.settings.offset_syncs()?;
             let admin = if side == Side::Source { &source } else { &target };
             let replicas = self.settings.config.int(&p::SYNCS_REPLICATION_FACTOR)?;
-            let advice = "Create it, or select the other cluster with offset-syncs.topic.location";
+            let advice = "Create it, lower offset-syncs.topic.replication.factor, or select the other cluster with offset-syncs.topic.location";
             let created = topics::create_compacted(admin, side, &topic, replicas).await;
             created.map_err(|e| DataError { message: format!("{e}. {advice}"), ..e })?;
         }

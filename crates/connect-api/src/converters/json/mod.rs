@@ -2,6 +2,7 @@
 
 mod branch;
 mod dialect;
+mod digits;
 mod keys;
 mod node;
 mod read;
@@ -81,10 +82,15 @@ const REPLACE_NULL: ConfigKey = ConfigKey {
         "Whether the null of an optional field is replaced with the field's default value.",
     )
 };
+const ALLOW_LOSS: ConfigKey = ConfigKey {
+    name: "allow.lossy.conversions",
+    doc: "Whether a number without a schema is rounded if a double cannot hold its digits, instead of being rejected.",
+    ..REPLACE_NULL
+};
 
 pub(super) static CLASS: ConverterClass = ConverterClass {
     name: "org.apache.kafka.connect.json.JsonConverter",
-    properties: &[ENABLE, CACHE_SIZE, CONTENT, DECIMAL_FORMAT, REPLACE_NULL],
+    properties: &[ENABLE, CACHE_SIZE, CONTENT, DECIMAL_FORMAT, REPLACE_NULL, ALLOW_LOSS],
     uses_registry: false,
     make: |config, _, _| Ok(Arc::new(JsonConverter::new(config)?)),
 };
@@ -102,6 +108,7 @@ struct Known {
 #[derive(Debug)]
 pub struct JsonConverter {
     has_schemas: bool,
+    rounds: bool,
     /// `schema.content`.
     content: Option<Arc<Schema>>,
     writer: ValueWriter,
@@ -127,6 +134,7 @@ impl JsonConverter {
         let max_cached = usize::try_from(config.int(&CACHE_SIZE)?).unwrap_or_default();
         let max_bytes = max_cached.saturating_mul(MAX_CACHED_TEXT);
         Ok(Self {
+            rounds: config.boolean(&ALLOW_LOSS)?,
             has_schemas: config.boolean(&ENABLE)?,
             content,
             writer: ValueWriter { dialect: Dialect::Kafka, null_is_default, numeric_decimals },
@@ -187,8 +195,7 @@ impl JsonConverter {
             Some(schema) => (Some(schema.clone()), text),
             None => {
                 if let Some((schema, node)) = self.known_envelope(text) {
-                    let value = self.reader.value(schema.as_deref(), Some(&node))?;
-                    return Ok(Data { schema, value });
+                    return self.data(schema, Some(&node));
                 }
                 let (schema, payload) = envelope(text)?;
                 (self.schema(schema)?, payload)
@@ -201,7 +208,12 @@ impl JsonConverter {
         }
         let is_null = !self.has_schemas && payload.trim().is_empty();
         let node = if is_null { None } else { Some(parse_json(payload)?) };
-        let value = self.reader.value(schema.as_deref(), node.as_ref())?;
+        self.data(schema, node.as_ref())
+    }
+
+    fn data(&self, schema: Option<Arc<Schema>>, node: Option<&Node<'_>>) -> Result<Data, DataError> {
+        node.filter(|_| schema.is_none() && !self.rounds).map_or(Ok(()), digits::check)?;
+        let value = self.reader.value(schema.as_deref(), node)?;
         Ok(Data { schema, value })
     }
 

@@ -237,16 +237,18 @@ fn schemaless(node: &Node<'_>) -> Result<Value, DataError> {
         Node::Null => Value::Null,
         Node::Bool(value) => Value::Boolean(*value),
         Node::Number(text) if text.contains(['.', 'e', 'E']) => Value::Float64(text.parse().unwrap_or(f64::NAN)),
-        Node::Number(text) => Value::Int64(
-            text.parse().map_err(|_| DataError::new(format!("{text} is out of range for a signed 64-bit integer")))?,
-        ),
+        Node::Number(text) => Value::Int64(text.parse().map_err(|_| {
+            DataError::new(format!("{text} is out of range for a signed 64-bit integer; write it as a string"))
+        })?),
         Node::String(text) => Value::String(text.clone().into_owned()),
         Node::Array(elements) => Value::Array(elements.iter().map(schemaless).collect::<Result<_, _>>()?),
         Node::Object(members) => {
             let last = last_of_each_name(members).into_iter();
             Value::Map(
-                last.map(|(name, node)| Ok((Value::String(name.to_owned()), schemaless(node)?)))
-                    .collect::<Result<_, DataError>>()?,
+                last.map(|(name, node)| {
+                    Ok((Value::String(name.to_owned()), schemaless(node).map_err(|error| error.context(name))?))
+                })
+                .collect::<Result<_, DataError>>()?,
             )
         }
     })

@@ -263,8 +263,9 @@ impl Transformation for ExtractNewRecordState {
             let table = java_text(None, &Reference::parse("table", "").value(&event));
             if !self.drops_truncations {
                 return Err(DataError::needs_operator(format!(
-                    "table {table} was truncated, which a row cannot express; truncate the target, and set \
-                     drop.truncate.events=true on the ExtractNewRecordState transformation"
+                    "table {table} was truncated, which a row cannot express. If the topic has one partition, truncate \
+                     the target, and set drop.truncate.events=true on the ExtractNewRecordState transformation; \
+                     otherwise, empty the target, and capture the table again into a new topic"
                 )));
             }
         }

@@ -60,6 +60,8 @@ pub(super) struct Changes<'c> {
     origin: LastCommit,
     /// The current transaction, until a catalog query has waited for it.
     unawaited: Option<u64>,
+    /// The captured tables of the last `TRUNCATE` statement.
+    truncated: Vec<TableId>,
     /// The commit of the current transaction.
     commit: Commit,
     toasted: Toasted,
@@ -95,6 +97,7 @@ impl<'c> Changes<'c> {
             unchecked: BTreeSet::new(),
             origin: LastCommit::default(),
             unawaited: None,
+            truncated: Vec::new(),
             commit: Commit::default(),
             toasted: Toasted::default(),
             is_old: false,
@@ -241,6 +244,8 @@ impl<'c> Changes<'c> {
             Message::Update(id, old, new) => self.row(lsn, (id, Kind::Update), old, Some(new), length, ahead).await,
             Message::Delete(id, old) => self.row(lsn, (id, Kind::Delete), Some(old), None, length, ahead).await,
             Message::Truncate(ids) => {
+                self.truncated =
+                    ids.iter().filter_map(|id| Some(self.tables.get(id)?.as_ref()?.table.id.clone())).collect();
                 for id in ids {
                     self.row(lsn, (id, Kind::Truncate), None, None, length, ahead).await?;
                 }
@@ -467,7 +472,10 @@ impl<'c> Changes<'c> {
             ))));
         }
         if kind == Kind::Truncate && self.settings.common.stops_at_truncate(&table.id) {
-            return Err(self.records.truncated(&table.id, false).into());
+            return Err(self.records.truncated(&self.truncated, false).into());
+        }
+        if kind == Kind::Truncate && self.settings.common.skips(Operation::Truncate) {
+            tracing::warn!(table = %table.id, "skipped a truncation, so the table's copies keep its rows");
         }
         let row = |cells: &Tuple| table.row(cells, self.settings);
         let new_row = |cells: &Tuple| {

@@ -279,7 +279,7 @@ impl ColumnType {
             (Kind::Timestamp(_) | Kind::Time(_) | Kind::Interval(_), Cell::Whole(number)) => {
                 let Some(unit) = time_unit(schema) else { return Ok(None) };
                 let remedy = if name.ends_with("Duration") {
-                    "set interval.handling.mode=string in the source connector"
+                    "set interval.handling.mode=string in the source connector, and capture the table again into a new topic"
                 } else {
                     "change the column's type with ALTER TABLE"
                 };

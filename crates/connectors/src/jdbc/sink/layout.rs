@@ -134,8 +134,8 @@ impl Layout {
         if value.value != Value::Null {
             let schema = value.schema.as_ref().ok_or_else(|| {
                 DataError::new(
-                    "its value has no schema to derive columns from: use AvroConverter, JsonSchemaConverter, \
-                     ProtobufConverter, or JsonConverter with schemas.enable=true",
+                    "its value has no schema to derive columns from: the topic must be written and read with \
+                     AvroConverter, JsonSchemaConverter, ProtobufConverter, or JsonConverter with schemas.enable=true",
                 )
             })?;
             match &schema.kind {
@@ -211,7 +211,10 @@ fn of_key(names: &[String], key: &Data) -> Result<Vec<Target>, DataError> {
         (Type::Struct(fields), names) => chosen(names, of_fields(fields, Place::KeyField).collect(), "key"),
         (Type::Array(_) | Type::Map(..), _) => Err(DataError::new("its key is an array or a map")),
         (_, [name]) => Ok(vec![Target::new(name, schema, Place::Key)]),
-        _ => Err(DataError::new("its key is a single value, so pk.fields must specify its column")),
+        _ => Err(DataError::new(
+            "its key is a single value, so pk.fields must specify its column; if the key should have fields, the topic \
+             must be written and read with a key.converter that has schemas",
+        )),
     }
 }
 

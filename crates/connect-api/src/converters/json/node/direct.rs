@@ -2,13 +2,14 @@
 
 use std::collections::HashSet;
 
+use super::super::digits::is_inexact;
 use super::{FEW_MEMBERS, MAX_DEPTH, Reader};
 use crate::data::Value;
 
 /// The initial capacity of the outermost object, to which transformations often add entries.
 const OUTER_MEMBERS: usize = 8;
 
-/// The value of a text. `None` if the text is invalid or repeats a name in an object: the reader of nodes handles both.
+/// The value of a text. `None` if the text is invalid, repeats a name in an object, or has an inexact number: the reader of nodes handles these.
 pub(in crate::converters::json) fn read(text: &str) -> Option<Value> {
     let mut reader = Reader::new(text);
     let found = value(&mut reader, 0)?;
@@ -37,7 +38,9 @@ fn value(reader: &mut Reader<'_>, depth: usize) -> Option<Value> {
 fn number(text: &str) -> Option<Value> {
     match text.parse::<i64>() {
         Ok(integer) => Some(Value::Int64(integer)),
-        Err(_) if text.contains(['.', 'e', 'E']) => text.parse().ok().map(Value::Float64),
+        Err(_) if text.contains(['.', 'e', 'E']) => {
+            text.parse().ok().filter(|double| !is_inexact(text, *double)).map(Value::Float64)
+        }
         Err(_) => None,
     }
 }
@@ -88,6 +91,7 @@ mod tests {
     fn through_nodes(text: &str) -> Option<Value> {
         let reader = ValueReader { dialect: Dialect::Kafka, null_is_default: true };
         let node = parse_json(text).ok()?;
+        crate::converters::json::digits::check(&node).ok()?;
         reader.value(None, Some(&node)).ok()
     }
 

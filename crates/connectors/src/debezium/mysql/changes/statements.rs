@@ -88,9 +88,10 @@ impl Changes<'_> {
             return Ok(());
         }
         if self.settings.common.stops_at_truncate(id) {
-            return Err(self.records.truncated(id, false).into());
+            return Err(self.records.truncated(std::slice::from_ref(id), false).into());
         }
         if self.settings.common.skips(Operation::Truncate) {
+            tracing::warn!(table = %id, "skipped a truncation, so the table's copies keep its rows");
             return Ok(());
         }
         let layout = match self.known.layout(id) {
@@ -128,7 +129,7 @@ impl Changes<'_> {
         let (ids, cause) = match ddl {
             Statement::TruncatePartition(id) if self.settings.common.skips(Operation::Truncate) => {
                 if self.settings.captures(&id)? && self.settings.common.stops_at_truncate(&id) {
-                    return Err(self.records.truncated(&id, true).into());
+                    return Err(self.records.truncated(&[id], true).into());
                 }
                 return Ok(());
             }
