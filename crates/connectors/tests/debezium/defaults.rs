@@ -223,3 +223,16 @@ fn losses_stop_the_task(make: Make) {
         assert_eq!(stream.expect("u3").await[0].value["after"]["d"], Value::Null);
     });
 }
+
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn a_truncation_of_several_tables_names_each() {
+    let tables = "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY); INSERT INTO t VALUES (1)";
+    with_tables(tables, async |postgres, stream| {
+        stream.unset(SKIPPED).await;
+        stream.set("table.include.list", "public.t,public.u").await;
+        stream.expect("r1").await;
+        postgres.run("TRUNCATE t, u");
+        stream.stops(&["table public.t and table public.u"]).await;
+    });
+}

@@ -136,7 +136,7 @@ fn a_repeated_create_database_keeps_the_character_set() {
         let worker = capture(&node, &mysql, r"shop\.orders").await;
         eventually("the snapshot is in the topic", async || events(&node).await.len() == 1).await;
         mysql.run("CREATE DATABASE IF NOT EXISTS shop; ALTER DATABASE shop COMMENT 'a'; DROP TABLE orders");
-        mysql.run("CREATE TABLE orders (item VARCHAR(9)); INSERT INTO orders VALUES ('Größe')");
+        mysql.run("CREATE TABLE orders (item VARCHAR(9) PRIMARY KEY); INSERT INTO orders VALUES ('Größe')");
         eventually("the change is in the topic", async || events(&node).await.len() == 2).await;
         assert_eq!(events(&node).await[1], json!(["c", null, { "item": "Größe" }]));
         worker.stop().await;

@@ -40,6 +40,10 @@ pub(crate) fn data(fields: &[(&str, &str, Json)]) -> Data {
                 json!({ "type": "int64", "name": format!("io.debezium.time.{kind}") })
             }
             "IsoDate" | "ZonedTimestamp" => json!({ "type": "string", "name": format!("io.debezium.time.{kind}") }),
+            "VariableScaleDecimal" => json!({
+                "type": "struct", "name": "io.debezium.data.VariableScaleDecimal",
+                "fields": [{ "field": "scale", "type": "int32" }, { "field": "value", "type": "bytes" }],
+            }),
             "Bits" => json!({ "type": "bytes", "name": "io.debezium.data.Bits" }),
             "default" => json!({ "type": "string", "default": "new" }),
             "array" => json!({ "type": "array", "items": { "type": "double" } }),
@@ -433,10 +437,12 @@ async fn creates_columns_for_every_value(target: &Target<'_>) {
         ("t", "string", json!(text)),
         ("b", "bytes", json!("AAAA".repeat(30_000))),
         ("n", "Decimal", json!(number)),
+        ("u", "VariableScaleDecimal", json!({ "scale": 3, "value": "BNI=" })),
     ]);
     let mut sink = target.sink(&[CREATE]);
     put(&mut sink, vec![record("roomy", key, value)]).await.unwrap();
     target.has(1, &format!("roomy WHERE length(b) = 90000 AND length(t) >= 20000 AND n = '{number}'"));
+    target.has(1, "roomy WHERE u = '1.234'");
 
     put(&mut sink, vec![row("units", 1, "MicroTimestamp", json!(1))]).await.unwrap();
     let error = sink.put(batch([row("units", 2, "NanoTimestamp", json!(1))])).await.unwrap_err();

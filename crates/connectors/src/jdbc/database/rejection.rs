@@ -70,12 +70,14 @@ fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
 }
 
 pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
-    let violation = Violation::of_mysql(&error);
+    let (violation, subject) = (Violation::of_mysql(&error), Subject::of_mysql(&error).map(Box::new));
     let is_of_record = matches!(&error, mysql_async::Error::Server(error) if match error.code {
         // MariaDB has run out of AUTO_INCREMENT values.
         167 => false,
-        // An ambiguous name in a trigger, and a column without a default that the statement does not set.
-        1052 | 1364 | 1423 => false,
+        // An ambiguous name in a trigger, and a column without a default that a view does not have.
+        1052 | 1423 => false,
+        // A column without a default that the statement does not set. The sink checks whether other records do.
+        1364 => subject.is_some(),
         // The sink's comparison of keys, and a value that its column cannot store.
         1242 | 1265 | 1300 | 1365..=1367 | 3988 => true,
         // A view's CHECK OPTION, a trigger's SIGNAL, and a CHECK constraint.
@@ -84,7 +86,6 @@ pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
         1059 | 1060 | 1067 | 1110 | 1117 | 1118 | 1166 => true,
         _ => error.state.starts_with("22") || error.state.starts_with("23") || is_signaled(&error.state),
     });
-    let subject = Subject::of_mysql(&error).map(Box::new);
     WriteError { subject, ..write_error(mysql::classify(error), is_of_record, violation) }
 }
 

@@ -22,6 +22,8 @@ pub(crate) enum Violation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Subject {
     Columns(Vec<String>),
+    /// A column of MySQL without a default that a statement, possibly that of a trigger, does not set.
+    Unset(String),
     /// A unique index of MySQL.
     Index(String),
     /// A CHECK constraint of MySQL.
@@ -43,6 +45,7 @@ impl Subject {
         let last = || error.message.rsplit('\'').nth(1);
         Some(match error.code {
             1048 | 1264 | 1406 => Self::Columns(vec![last()?.to_owned()]),
+            1364 => Self::Unset(error.message.split('\'').nth(1)?.to_owned()),
             // MySQL 8 qualifies the index with its table.
             1062 => Self::Index(last()?.rsplit('.').next()?.to_owned()),
             1452 => {

@@ -218,8 +218,12 @@ impl Statement {
         if error.violation == Some(Violation::Cardinality) && !write.sql.contains(MYSQL_FAIL) {
             return Ok(Some(DataError::needs_operator(format!("table {table}: {cause}"))));
         }
-        // The subject of a delete is in the table that refers to the row.
-        let (Some(subject), Some(_), None) = (&error.subject, self.mode, error.parameter) else { return Ok(None) };
+        let (Some(subject), None) = (&error.subject, error.parameter) else { return Ok(None) };
+        let is_unset = matches!(**subject, Subject::Unset(_));
+        if self.mode.is_none() && !is_unset {
+            // The subject of a delete is in the table that refers to the row.
+            return Ok(None);
+        }
         let (sql, definition) =
             (Sql { dialect: database.dialect(), quotes: settings.access.quotes }, &self.table.definition);
         let columns = definition.columns_of(database, sql, &self.table.name, subject).await?;
@@ -233,8 +237,10 @@ impl Statement {
         let is_given = given.any(|((target, _), _)| is_violated(&target.name));
         let others = batch.iter().filter(|(_, other)| other.name == self.name);
         let is_lacking = error.violation == Some(Violation::Value)
+            && self.mode.is_some()
+            && !is_given
             && others.flat_map(|(_, other)| other.columns()).any(|(target, _)| is_violated(&target.name));
-        Ok((!columns.is_empty() && !is_given && !is_lacking).then(|| {
+        Ok((!is_lacking && (is_unset || !columns.is_empty() && !is_given)).then(|| {
             DataError::needs_operator(format!(
                 "table {table}, column {}: {cause}: the records have no value for this column; correct its default, \
                  its sequence or its type with ALTER TABLE",
