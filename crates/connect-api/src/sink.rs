@@ -38,8 +38,9 @@ use crate::{DataError, Health, Work};
 /// Writes records to a target system. Only [`Self::put`] and [`Self::flush`] are required.
 ///
 /// The worker commits the offsets of records after a flush, so each record is delivered at least once. A task that
-/// buffers records beyond a flush, for example to write them exactly once, provides its own [`Self::offsets`].
-/// After an error or a canceled call, the worker lets the task write nothing more, and calls [`Self::close`]. A restart creates a new task.
+/// buffers records beyond a flush, for example to write them exactly once, provides its own [`Self::offsets`]. After an
+/// error or a canceled call, the worker lets the task write nothing more, and calls [`Self::close`]. A restart creates
+/// a new task.
 pub trait Sink: Debug + Send {
     /// Receives what the worker provides for the task. The worker calls it once, when it has created the task.
     fn open(&mut self, context: &mut SinkContext) {

@@ -9,7 +9,8 @@ use crate::data::Value;
 /// The initial capacity of the outermost object, to which transformations often add entries.
 const OUTER_MEMBERS: usize = 8;
 
-/// The value of a text. `None` if the text is invalid, repeats a name in an object, or has an inexact number: the reader of nodes handles these.
+/// The value of a text. `None` if the text is invalid, repeats a name in an object, or has an inexact number: the
+/// reader of nodes handles these.
 pub(in crate::converters::json) fn read(text: &str) -> Option<Value> {
     let mut reader = Reader::new(text);
     let found = value(&mut reader, 0)?;
