@@ -434,3 +434,13 @@ fn acls_and_properties_that_the_target_rejects_are_in_the_status() {
         worker.stop().await;
     });
 }
+
+#[test]
+fn a_topic_that_the_target_cannot_create_is_not_left_to_automatic_creation() {
+    run(|clusters| async move {
+        clusters.producers[0].send(ProducerRecord::new("orders", b"1")).await.unwrap().await.unwrap();
+        let mut connector = Mirror::Source.connector(clusters.config(&[("replication.factor", "2")])).unwrap();
+        let error = connector.task_configs(1).await.unwrap_err();
+        assert!(error.message.contains("replication.factor"), "{error}");
+    });
+}

@@ -46,7 +46,10 @@ fn the_clickhouse_sink_inserts_each_row_once() {
     with_node(|node| async move {
         let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
         clickhouse
-            .run("CREATE TABLE orders (id Int64, CONSTRAINT c CHECK id != 14) ENGINE = MergeTree ORDER BY id")
+            .run(
+                "CREATE TABLE orders (id Int64, CONSTRAINT c CHECK id != 14) ENGINE = MergeTree ORDER BY id \
+                  SETTINGS non_replicated_deduplication_window = 100",
+            )
             .await;
         stop_and_repair(&node, &with_access(&[("connector.class", "ClickHouseSinkConnector")], &clickhouse.access()))
             .await;

@@ -180,12 +180,12 @@ impl Records {
         let (cause, other) = match is_partition {
             true => (format!("a partition of table {table} was dropped or truncated"), ""),
             false => (
-                format!("table {table} was truncated"),
+                format!("table {table} {} truncated", if tables.len() > 1 { "were" } else { "was" }),
                 ". skipped.operations=none emits truncate events instead, if the topic has cleanup.policy=delete",
             ),
         };
         DataError::new(format!(
-            "{cause}, and its copies still have the rows. Let the sinks catch up, delete these rows from the copies, and \
+            "{cause}, and the copies still have the rows. Let the sinks catch up, delete these rows from the copies, and \
              set skipped.operations=t to continue. The worker then only logs truncations, including any that follow this one{other}"
         ))
     }

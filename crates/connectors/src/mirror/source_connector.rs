@@ -78,7 +78,8 @@ impl SourceConnector {
             let replicas = self.settings.config.int(&p::SYNCS_REPLICATION_FACTOR)?;
             let advice = "Create it, lower offset-syncs.topic.replication.factor, or select the other cluster with offset-syncs.topic.location";
             let created = topics::create_compacted(admin, side, &topic, replicas).await;
-            created.map_err(|e| DataError { message: format!("{e}. {advice}"), ..e })?;
+            created
+                .map_err(|e| DataError { message: format!("{}. {advice}", e.message.trim_end_matches('.')), ..e })?;
         }
         self.clients = Some((source.clone(), target.clone()));
         Ok((source, target))
@@ -289,10 +290,13 @@ async fn create(
     }
     let mut denied = Vec::new();
     for (topic, error) in refused {
-        if error.is_unsupported_or_denied() {
-            denied.push((topic, failed(Side::Target, error)));
-        } else if error.code() != Some(ErrorCode::TopicAlreadyExists) {
-            tracing::error!(topic, %error, "failed to create the remote topic");
+        // The producer would have the brokers create the topic, without the source's cleanup policy and retention.
+        match error.code() {
+            Some(ErrorCode::TopicAlreadyExists) => {}
+            Some(ErrorCode::InvalidReplicationFactor) => {
+                denied.push((topic, failed(Side::Target, format!("replication.factor is not possible: {error}"))));
+            }
+            _ => denied.push((topic, failed(Side::Target, error))),
         }
     }
     Ok(denied)

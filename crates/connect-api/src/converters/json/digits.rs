@@ -28,7 +28,7 @@ pub(super) fn check(node: &Node<'_>) -> Result<(), DataError> {
         Node::Number(text) if text.contains(['.', 'e', 'E']) && text.parse().is_ok_and(|d| is_inexact(text, d)) => {
             Err(DataError::new(
                 "a double cannot hold the digits of this number; write it as a string or with a schema, or set \
-                 allow.lossy.conversions=true on the JsonConverter to round it",
+                 value.converter.allow.lossy.conversions=true, next to value.converter, to round it",
             ))
         }
         Node::Array(elements) => elements.iter().try_for_each(check),

@@ -40,7 +40,7 @@ const MAX_UNACKNOWLEDGED: usize = 64;
 const PARTS: u32 = 3;
 const UNACKNOWLEDGED: &str = "the brokers are not acknowledging its records";
 const KEY_REMEDY: &str = "The record has no key, which a compacted topic requires: set cleanup.policy=delete on the \
-                          topic, or give the table a key with message.key.columns";
+                          topic. Truncate events never have a key; the rows of a table get one with message.key.columns";
 
 /// A record that was polled, with those before it that share its delivery.
 struct Sent {

@@ -184,7 +184,7 @@ impl Definition {
                 return Ok(rows.iter().map(|row| text(row, 0).to_owned()).collect());
             }
             Subject::Columns(names) => names.clone(),
-            Subject::Unset(name) => vec![name.clone()],
+            Subject::Unset(name) => return Ok(vec![name.clone()]),
             Subject::Index(index) => {
                 let indexes = self.index_names.iter().zip(&self.unique_keys).filter(|(name, _)| *name == index);
                 indexes.flat_map(|(_, parts)| parts).map(|(name, _)| name.clone()).collect()

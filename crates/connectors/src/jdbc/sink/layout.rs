@@ -135,7 +135,8 @@ impl Layout {
             let schema = value.schema.as_ref().ok_or_else(|| {
                 DataError::new(
                     "its value has no schema to derive columns from: the topic must be written and read with \
-                     AvroConverter, JsonSchemaConverter, ProtobufConverter, or JsonConverter with schemas.enable=true",
+                     AvroConverter, JsonSchemaConverter, ProtobufConverter, or JsonConverter with schemas.enable=true, for \
+                     keys and values. Records that lack a schema must be written again, into a new topic",
                 )
             })?;
             match &schema.kind {
@@ -212,8 +213,8 @@ fn of_key(names: &[String], key: &Data) -> Result<Vec<Target>, DataError> {
         (Type::Array(_) | Type::Map(..), _) => Err(DataError::new("its key is an array or a map")),
         (_, [name]) => Ok(vec![Target::new(name, schema, Place::Key)]),
         _ => Err(DataError::new(
-            "its key is a single value, so pk.fields must specify its column; if the key should have fields, the topic \
-             must be written and read with a key.converter that has schemas",
+            "its key is a single value: if it should have fields, write it to a new topic and read it with a \
+             key.converter that has schemas; otherwise pk.fields must specify its column",
         )),
     }
 }
