@@ -69,7 +69,7 @@ fn the_records_of_a_split_batch_do_not_fail() {
 fn records_that_the_broker_or_the_producer_rejects_are_errors() {
     simulate(1, |mock| async move {
         let producer = producer(&mock, &[("linger.ms", "60000"), ("max.request.size", "1000")]).await;
-        mock.with(|s| s.txn_errors.insert(ApiKey::Produce, ErrorCode::InvalidRecord));
+        mock.with(|s| s.txn_errors.insert(ApiKey::Produce, ErrorCode::TopicAuthorizationFailed));
         let _ = send(&producer, 3).await;
         assert_eq!(producer.metrics().record_error_total, 3);
         assert!(producer.send(ProducerRecord::new(TOPIC, &[b'x'; 1000])).await.is_err());

@@ -51,7 +51,24 @@ impl<const N: usize> From<[(&str, &str); N]> for Config {
     }
 }
 
+/// Declares a boolean that has no default, because omitting it differs from both values.
+#[must_use]
+pub const fn optional_boolean(name: &'static str, importance: Importance, doc: &'static str) -> ConfigKey {
+    let valid = Valid::OneOf(&["true", "false"]);
+    ConfigKey { name, kind: ConfigType::String, default: Some(""), valid, importance, doc }
+}
+
 impl Config {
+    /// The value of an [`optional_boolean`], or `None` if it is not set.
+    ///
+    /// # Errors
+    /// When it is neither `true` nor `false`.
+    pub fn optional_boolean(&self, key: &ConfigKey) -> Result<Option<bool>, InvalidConfig> {
+        self.is_set(key)
+            .then(|| self.boolean(&ConfigKey { kind: ConfigType::Boolean, valid: Valid::Any, ..*key }))
+            .transpose()
+    }
+
     /// The properties whose values cannot be used, in the order of the keys. Defaults are not checked.
     #[must_use]
     pub fn check(&self, keys: &[ConfigKey]) -> Vec<InvalidConfig> {

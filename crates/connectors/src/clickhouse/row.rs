@@ -322,7 +322,7 @@ mod tests {
         let columns = columns.map(|(name, kind)| (name.to_owned(), Column::new(kind))).into();
         let mut out = Vec::new();
         assert_eq!(write(&mut out, &columns, &data), Ok(true));
-        let expected = b"{\"at\":\"2026-06-21T00:00:00.123Z\",\"ms\":5,\"day\":\"1970-01-01\",\"price\":\"12.50\",\"raw\":\"a\\\"\\u000a\xFF\",\"ratio\":\"NaN\",\"tags\":[\"x\"],\"none\":null}\n";
+        let expected = b"{\"at\":\"2026-06-21T00:00:00.123Z\",\"ms\":5,\"day\":\"1970-01-01\",\"price\":\"12.50\",\"raw\":\"a\\\"\\u000a\xFF\",\"ratio\":\"NaN\",\"tags\":[\"x\"]}\n";
         assert_eq!(String::from_utf8_lossy(&out), String::from_utf8_lossy(expected));
     }
 

@@ -120,12 +120,6 @@ pub(crate) fn text(config: &Config, key: &ConfigKey) -> Result<Option<String>, I
     Ok(Some(config.string(key)?).filter(|text| !text.is_empty()))
 }
 
-/// Whether the configuration names a property, even with its default value. That permits the loss which the default of
-/// Debezium causes.
-pub(crate) fn is_explicit(config: &Config, key: &ConfigKey) -> bool {
-    config.0.contains_key(key.name)
-}
-
 /// Whether the configuration lets a truncation become an event.
 pub(crate) fn emits_truncates(config: &Config) -> bool {
     let skipped = config.list(&p::SKIPPED_OPERATIONS).unwrap_or_default();

@@ -6,7 +6,7 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::config::ConfigType::{Boolean, Int, List, Long, Password, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, Between, OneOf};
-use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, key};
+use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, key, optional_boolean};
 use ottla_env::time;
 
 use super::clock::Clock;
@@ -63,13 +63,10 @@ pub(super) const INSERT_MODE: ConfigKey = key(
 );
 pub(super) const BATCH_SIZE: ConfigKey =
     key("batch.size", Int, Some("3000"), AtLeast(0), Medium, "The maximum number of records per transaction.");
-pub(super) const DELETE_ENABLED: ConfigKey = key(
+pub(super) const DELETE_ENABLED: ConfigKey = optional_boolean(
     "delete.enabled",
-    Boolean,
-    Some("true"),
-    Any,
     Medium,
-    "Whether a tombstone deletes the row with its key. Applies only with pk.mode=record_key. Other tombstones are rejected.",
+    "Whether a tombstone deletes the row with its key. If not set, it does with pk.mode=record_key, which true requires. Other tombstones are rejected.",
 );
 pub(super) const TABLE_NAME_FORMAT: ConfigKey = key(
     "table.name.format",

@@ -73,14 +73,14 @@ fn records_need_a_registered_schema() {
                 (&elsewhere[..], "schema 2 is not registered under that subject"),
             ] {
                 let why = format!("topic orders requires values with a schema from the subject orders-value: {cause}");
-                for refused in send(&node, codec, "orders", &[&good, bad]).await {
-                    let refused = refused.unwrap_err();
-                    assert_eq!(refused.code(), Some(ErrorCode::InvalidRecord), "{codec}: {refused}");
-                    assert!(refused.to_string().contains(&why), "{codec}: {refused}");
-                }
+                // The broker rejects the batch, and the producer then sends the valid record alone.
+                let mut outcomes = send(&node, codec, "orders", &[&good, bad]).await;
+                let refused = outcomes.pop().unwrap().unwrap_err();
+                assert_eq!(refused.code(), Some(ErrorCode::InvalidRecord), "{codec}: {refused}");
+                assert!(refused.to_string().contains(&why) && outcomes[0].is_ok(), "{codec}: {refused}");
             }
         }
-        let count = 2 * i64::try_from(CODECS.len()).unwrap();
+        let count = 5 * i64::try_from(CODECS.len()).unwrap();
         assert_eq!(node.offset("orders", OffsetSpec::Latest).await, count);
         let tombstone = ProducerRecord { topic: "orders", key: Some(b"k"), ..ProducerRecord::default() };
         assert_eq!(node.produce(tombstone).await.unwrap().offset, count);

@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 use ottla_connect_api::config::ConfigType::{Boolean, Int, Long, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, Between, NotEmpty, OneOf};
-use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved, key, no_effect, refused};
+use ottla_connect_api::config::{
+    Config, ConfigKey, InvalidConfig, Unserved, key, no_effect, optional_boolean, refused,
+};
 
 pub(super) use super::super::properties::{HOST, INITIAL_STATEMENTS, PASSWORD};
 use super::super::properties::{TIME_MODE, all};
@@ -88,16 +90,13 @@ pub(super) const SNAPSHOT_LOCKING: ConfigKey = key(
 pub(super) const UNSIGNED_MODE: ConfigKey = key(
     "bigint.unsigned.handling.mode",
     Text,
-    Some("long"),
+    Some(""),
     OneOf(&["long", "precise"]),
     Medium,
-    "How BIGINT UNSIGNED is represented: as a signed 64-bit integer or as a decimal. Values of 2^63 and above stop the task if this is not set, and become negative with long.",
+    "How BIGINT UNSIGNED is represented: as a signed 64-bit integer or as a decimal. If not set, it is an integer, and values of 2^63 and above stop the task; with long, they become negative.",
 );
-pub(super) const UNKNOWN_TYPES: ConfigKey = key(
+pub(super) const UNKNOWN_TYPES: ConfigKey = optional_boolean(
     "include.unknown.datatypes",
-    Boolean,
-    Some("false"),
-    Any,
     Low,
     "Whether MariaDB's INET4 and INET6 columns are included, as strings. Such a column stops the task if this is not set, and is omitted with false.",
 );

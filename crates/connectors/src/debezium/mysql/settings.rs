@@ -12,7 +12,7 @@ use super::super::decimal::DecimalMode;
 use super::super::filter::TableFilter;
 use super::super::names::TableId;
 use super::super::properties::TIME_MODE;
-use super::super::settings::{Common, SnapshotMode, duration, is_explicit, text};
+use super::super::settings::{Common, SnapshotMode, duration, text};
 use super::super::temporal::TimeMode;
 use super::properties as p;
 use crate::database::mysql::{Login, SslMode};
@@ -131,7 +131,7 @@ impl Settings {
                 time: common.time,
                 binary: common.binary,
                 has_precise_numbers: word(&p::UNSIGNED_MODE)? == "precise",
-                has_addresses: config.boolean(&p::UNKNOWN_TYPES)?,
+                has_addresses: config.optional_boolean(&p::UNKNOWN_TYPES)? == Some(true),
             },
             host: config.string(&p::HOST)?,
             port: u16::try_from(config.int(&p::PORT)?).map_err(|_| config.invalid(&p::PORT, "not a valid port"))?,
@@ -154,8 +154,8 @@ impl Settings {
                 _ => Locking::Minimal,
             },
             fails_on_loss: word(&p::PROCESSING_FAILURE)? == "fail",
-            wraps_unsigned: is_explicit(config, &p::UNSIGNED_MODE),
-            omits_unknown: is_explicit(config, &p::UNKNOWN_TYPES) && !config.boolean(&p::UNKNOWN_TYPES)?,
+            wraps_unsigned: config.is_set(&p::UNSIGNED_MODE),
+            omits_unknown: config.optional_boolean(&p::UNKNOWN_TYPES)? == Some(false),
             has_query: config.boolean(&p::QUERY)?,
             has_schema_changes: config.boolean(&p::SCHEMA_CHANGES)?,
             keep_alive: duration(config, &p::KEEP_ALIVE)?,

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use ottla_connect_api::config::ConfigType::{Boolean, Int, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, Between, NotEmpty, OneOf};
-use ottla_connect_api::config::{ConfigKey, Unserved, key, no_effect};
+use ottla_connect_api::config::{ConfigKey, Unserved, key, no_effect, optional_boolean};
 
 pub(super) use super::super::properties::{HOST, INITIAL_STATEMENTS, PASSWORD};
 use super::super::properties::{SCHEMA_EXCLUDE, SCHEMA_INCLUDE, TIME_MODE, all};
@@ -150,10 +150,10 @@ pub(super) const HSTORE_MODE: ConfigKey = key(
 pub(super) const INTERVAL_MODE: ConfigKey = key(
     "interval.handling.mode",
     Text,
-    Some("numeric"),
+    Some(""),
     OneOf(&["numeric", "string"]),
     Low,
-    "How intervals are represented: as microseconds or as strings. An interval with months or years stops the task if this is not set, and uses an average month length with numeric.",
+    "How intervals are represented: as microseconds or as strings. If not set, they are microseconds, and one with months or years stops the task; numeric uses an average month length.",
 );
 pub(super) const MONEY_DIGITS: ConfigKey = key(
     "money.fraction.digits",
@@ -163,11 +163,8 @@ pub(super) const MONEY_DIGITS: ConfigKey = key(
     Low,
     "The number of fractional digits in precise money values.",
 );
-pub(super) const UNKNOWN_TYPES: ConfigKey = key(
+pub(super) const UNKNOWN_TYPES: ConfigKey = optional_boolean(
     "include.unknown.datatypes",
-    Boolean,
-    Some("false"),
-    Any,
     Low,
     "Whether columns of unsupported types are included, as the bytes of their text representation. Such a column stops the task if this is not set, and is omitted with false.",
 );

@@ -12,7 +12,7 @@ use super::super::decimal::DecimalMode;
 use super::super::filter::{Selection, TableFilter};
 use super::super::names::TableId;
 use super::super::properties::{SCHEMA_EXCLUDE, SCHEMA_INCLUDE, SKIPPED_OPERATIONS};
-use super::super::settings::{Common, SnapshotMode, duration, is_explicit, text};
+use super::super::settings::{Common, SnapshotMode, duration, text};
 use super::super::temporal::TimeMode;
 use super::address::Address;
 use super::properties as p;
@@ -51,10 +51,10 @@ impl Forms {
             binary: common.binary,
             hstore_is_map: config.string(&p::HSTORE_MODE)?.eq_ignore_ascii_case("map"),
             interval_is_text: config.string(&p::INTERVAL_MODE)?.eq_ignore_ascii_case("string"),
-            approximates_intervals: is_explicit(config, &p::INTERVAL_MODE),
-            omits_unknown: is_explicit(config, &p::UNKNOWN_TYPES),
+            approximates_intervals: config.is_set(&p::INTERVAL_MODE),
+            omits_unknown: config.is_set(&p::UNKNOWN_TYPES),
             money_scale: config.int(&p::MONEY_DIGITS)?,
-            has_unknown: config.boolean(&p::UNKNOWN_TYPES)?,
+            has_unknown: config.optional_boolean(&p::UNKNOWN_TYPES)? == Some(true),
             placeholder: common.placeholder.clone(),
         })
     }

@@ -73,7 +73,7 @@ impl Settings {
             whitelist: config.list(&FIELDS_WHITELIST)?,
             table_format: config.string(&TABLE_NAME_FORMAT)?,
             value_column: config.string(&VALUE_COLUMN)?,
-            deletes: config.boolean(&DELETE_ENABLED)? && key_mode == KeyMode::RecordKey,
+            deletes: config.optional_boolean(&DELETE_ENABLED)? != Some(false) && key_mode == KeyMode::RecordKey,
             creates: config.boolean(&AUTO_CREATE)?,
             evolves: config.boolean(&AUTO_EVOLVE)?,
             conversions: Conversions::new(config)?,
@@ -108,8 +108,7 @@ pub(in super::super) fn check(config: &Config) -> Vec<InvalidConfig> {
     let text = |key: &ConfigKey| config.string(key).unwrap_or_default();
     let (insert_mode, key_mode) = (insert_mode(&text(&INSERT_MODE)), key_mode(&text(&PK_MODE)));
     let mut invalid = removed_values(config);
-    let is_explicit = config.0.contains_key(DELETE_ENABLED.name);
-    if is_explicit && config.boolean(&DELETE_ENABLED) == Ok(true) && key_mode != KeyMode::RecordKey {
+    if config.optional_boolean(&DELETE_ENABLED) == Ok(Some(true)) && key_mode != KeyMode::RecordKey {
         invalid.push(config.invalid(&DELETE_ENABLED, "rows are deleted by the record's key: set pk.mode=record_key"));
     }
     if insert_mode != InsertMode::Insert && key_mode == KeyMode::None {

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use ottla_connect_api::config::ConfigType::{Boolean, Class, Int, List, Long, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, NotEmpty, OneOf};
-use ottla_connect_api::config::{ConfigKey, Unserved, key, no_effect, refused};
+use ottla_connect_api::config::{ConfigKey, Unserved, key, no_effect, optional_boolean, refused};
 
 use crate::mongodb::properties as common;
 
@@ -39,13 +39,10 @@ pub(super) const MAPPER_FAILS: ConfigKey = key(
     "Whether records without the mapped field are rejected. Otherwise the database and collection properties apply.",
 );
 
-pub(super) const DELETES: ConfigKey = key(
+pub(super) const DELETES: ConfigKey = optional_boolean(
     "delete.on.null.values",
-    Boolean,
-    Some("true"),
-    Any,
     Medium,
-    "Whether a tombstone deletes the document with its key, if document.id.strategy reads the key. Otherwise it is rejected.",
+    "Whether a tombstone deletes the document with its key. If not set, it does if document.id.strategy reads the key. Otherwise it is rejected.",
 );
 pub(super) const STRATEGY: ConfigKey = key(
     "writemodel.strategy",

@@ -169,10 +169,10 @@ fn strategy(config: &Config, key: &ConfigKey, has_series: bool) -> Result<Strate
 }
 
 fn deletion(config: &Config, id: &Id, writes: Strategy) -> Result<Option<Deletion>, InvalidConfig> {
-    if !config.boolean(&keys::DELETES)? {
+    if config.optional_boolean(&keys::DELETES)? == Some(false) {
         return Ok(None);
     }
-    let is_implied = !config.0.contains_key(keys::DELETES.name);
+    let is_implied = !config.is_set(&keys::DELETES);
     // These documents have the fields of the key, and an `_id` from the server.
     let has_business_key = matches!(writes, Strategy::ReplaceOneBusinessKey | Strategy::UpdateOneBusinessKeyTimestamp);
     match strategy(config, &keys::DELETE_STRATEGY, false)? {

@@ -329,7 +329,7 @@ fn a_file_has_one_schema() {
 fn records_that_fit_no_file_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let by_field = [("partitioner.class", "FieldPartitioner"), ("partition.field.name", "n.x"), ("flush.size", "1")];
-    let bytes = [("format.class", "ByteArrayFormat"), ("flush.size", "1")];
+    let bytes = [("format.class", "ByteArrayFormat"), ("flush.size", "2")];
     for (properties, value, cause) in [
         (&by_field[..], number(1), "no field n.x"),
         (&bytes[..], number(1), "ByteArrayConverter"),

@@ -3,7 +3,7 @@
 use super::super::key;
 use super::super::properties::IGNORE_DEFAULT;
 use crate::DataError;
-use crate::config::{Config, ConfigKey, ConfigType, Valid};
+use crate::config::{Config, ConfigKey, ConfigType, Importance, Valid, optional_boolean};
 
 /// The beginning of parameters that are no `connect.parameters`.
 pub(super) const NAMESPACE: &str = "io.confluent.connect.json";
@@ -30,10 +30,9 @@ pub(super) const FLATTEN: ConfigKey = key(
     "true",
     "Whether a union with a single schema is flattened to that schema.",
 );
-pub(super) const PRESERVE: ConfigKey = key(
+pub(super) const PRESERVE: ConfigKey = optional_boolean(
     "preserve.additional.properties",
-    ConfigType::Boolean,
-    "false",
+    Importance::Medium,
     "Whether undeclared properties are read into a map named `__connect_additional_properties__`. \
      They are dropped only if this property is set to `false`, and otherwise make their record invalid.",
 );
@@ -70,8 +69,8 @@ impl Options {
             flattens_singletons: config.boolean(&FLATTEN)?,
             null_is_default: !config.boolean(&IGNORE_DEFAULT)?,
             numeric_decimals: config.string(&DECIMAL_FORMAT)?.eq_ignore_ascii_case("NUMERIC"),
-            preserves_additional: config.boolean(&PRESERVE)?,
-            drops_additional: config.0.contains_key(PRESERVE.name),
+            preserves_additional: config.optional_boolean(&PRESERVE)? == Some(true),
+            drops_additional: config.is_set(&PRESERVE),
             omits_nulls: false,
         })
     }

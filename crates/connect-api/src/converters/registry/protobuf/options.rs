@@ -3,7 +3,7 @@
 use super::super::properties::IGNORE_DEFAULT;
 use super::super::{key, names};
 use crate::DataError;
-use crate::config::{Config, ConfigKey, ConfigType};
+use crate::config::{Config, ConfigKey, ConfigType, Importance, optional_boolean};
 use crate::data::{Schema, Type};
 
 /// The message of a struct without a name. A number follows.
@@ -31,10 +31,9 @@ pub(super) const SCRUB: ConfigKey = key(
 );
 pub(super) const INT_ENUMS: ConfigKey =
     key("int.for.enums", ConfigType::Boolean, "false", "Whether enum constants are represented as integers.");
-pub(super) const OPTIONAL: ConfigKey = key(
+pub(super) const OPTIONAL: ConfigKey = optional_boolean(
     "optional.for.nullables",
-    ConfigType::Boolean,
-    "false",
+    Importance::Medium,
     "Whether only fields labeled `optional` are optional. Unless it is set to `false`, the schemas that the \
      converter registers have this label, so that nulls are preserved.",
 );
@@ -79,7 +78,7 @@ impl Options {
             is_enhanced: config.boolean(&ENHANCED)?,
             scrubs_names: config.boolean(&SCRUB)?,
             has_int_enums: config.boolean(&INT_ENUMS)?,
-            has_labels: config.boolean(&OPTIONAL)?,
+            has_labels: config.optional_boolean(&OPTIONAL)? == Some(true),
             has_wrappers: config.boolean(&WRAPPER)?,
             has_union_index: config.boolean(&UNION_INDEX)?,
             flattens_unions: config.boolean(&FLATTEN)?,
