@@ -1,5 +1,7 @@
 //! Finds the numbers in JSON without a schema whose digits a double cannot hold.
 
+use std::io::{Cursor, Write as _};
+
 use super::node::Node;
 use crate::DataError;
 
@@ -7,6 +9,13 @@ use crate::DataError;
 pub(super) fn is_inexact(text: &str, double: f64) -> bool {
     if text.len() <= f64::DIGITS as usize {
         return !double.is_finite();
+    }
+    // Most long numbers are doubles in their shortest form, which is recognized without an allocation.
+    let mut shortest = Cursor::new([0; 32]);
+    if write!(shortest, "{double:?}").is_ok()
+        && shortest.get_ref().get(..shortest.position() as usize) == Some(text.as_bytes())
+    {
+        return false;
     }
     let digits = significant_digits(text);
     !digits.is_empty()
