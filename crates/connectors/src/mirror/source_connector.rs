@@ -274,8 +274,7 @@ fn acls_failed(side: Side, error: &Error) -> Result<(), DataError> {
     Ok(())
 }
 
-/// Creates copies of topics and adds partitions to others. Returns the topics for which the target denies it. After
-/// other errors, the producer of a task may still create the topic.
+/// Creates copies of topics and adds partitions to others. Returns the topics for which the target refuses it.
 async fn create(
     target: &Admin,
     missing: &[NewTopic],
