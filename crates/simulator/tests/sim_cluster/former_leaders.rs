@@ -10,6 +10,8 @@
 use ottla_client::end_offsets::EndOffsets;
 use ottla_client::{ClientConfig, state_topic};
 use ottla_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
+use ottla_streams::runtime::{Handlers, LocalStreams, StreamsConfig};
+use ottla_streams::{StreamsBuilder, TimeWindows};
 
 use super::*;
 
@@ -115,6 +117,57 @@ fn polled_end_offsets_come_from_the_successor_of_an_isolated_leader() {
             found.values().all(Result::is_ok)
         })
         .await;
+    });
+}
+
+/// Partition 1 is empty at the isolated leader. If it counted as idle, the record of partition 0 would close its
+/// window.
+#[test]
+fn a_push_query_that_reaches_only_an_isolated_leader_keeps_its_windows_open() {
+    const MINUTE: Duration = Duration::from_secs(60);
+    simulate(2, || async {
+        let (cluster, node, topic, [watcher, ..]) = prepare().await;
+        let ahead = ProducerRecord::new(NUMBERS, &b"1"[..]).with_key(&b"k"[..]).with_partition(0);
+        send(&producer(&[]).await, ahead.with_timestamp_ms(time::wall_clock_ms() + 600_000))
+            .await
+            .expect("acknowledged");
+        cluster.isolate(node);
+        cluster.set_controller_links(node, CUT, CUT);
+        nodes::until_acknowledged(node, topic).await;
+        assert_eq!(ends(&watcher).await, Some(vec![1, 0]));
+        let others = || cluster.hosts.iter().filter(|other| other.address() != cluster.hosts[node].address());
+        others().for_each(|other| host("main").partition(other));
+
+        let builder = StreamsBuilder::new();
+        let grouped = builder.stream::<String, String>(NUMBERS).group_by(|_, _| Some(String::new()));
+        let _ = grouped.windowed_by(TimeWindows::of_size(MINUTE).with_grace(MINUTE)).count();
+        let (mut config, mut client) = (StreamsConfig::new("push"), ClientConfig::default());
+        config.set("watermark.enable", "true").expect("a property");
+        config.set("watermark.idle.ms", "1000").expect("a property");
+        client.set("bootstrap.servers", &format!("node-{}:9092", node + 1)).expect("an address");
+        let (admin, topology) = (Admin::connect(&client).await.expect("connected"), builder.build().expect("valid"));
+        let mut query =
+            LocalStreams::open(&topology, &config, &Handlers::default(), admin.cluster()).await.expect("open");
+        let step = async |query: &mut LocalStreams| {
+            let _ = query.poll(Duration::from_millis(100)).await;
+            query.process(&|| false).expect("processed");
+        };
+        let began = time::Instant::now();
+        while began.elapsed() < TIMEOUT * 2 {
+            step(&mut query).await;
+        }
+        assert!(query.has_reached(&[(numbers().remove(0), 1)].into()), "the isolated leader serves its record");
+
+        cluster.heal();
+        others().for_each(|other| host("main").heal(other));
+        let ends = BTreeMap::from_iter(numbers().into_iter().zip([2, 1]));
+        let reading = async {
+            while !query.has_reached(&ends) {
+                step(&mut query).await;
+            }
+        };
+        within("the query reads from the successors", reading).await;
+        assert_eq!(query.record_counts().late, 0);
     });
 }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::Topics;
 use ottla_client::config::OffsetReset;
+use ottla_client::end_offsets::EndOffsets;
 use ottla_client::{Admin, Cluster, Consumer, TopicPartition};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
@@ -38,7 +39,6 @@ use crate::{AutoOffsetReset, RecordCounts, Subtopology, Task, TaskConfig, TaskId
 /// [`KafkaStreams`](super::KafkaStreams).
 pub struct LocalStreams {
     tasks: Tasks,
-    cluster: Cluster,
     consumer: Consumer,
     relay: Relay,
     committed_at: Instant,
@@ -51,8 +51,16 @@ pub struct LocalStreams {
     task_config: Arc<TaskConfig>,
     /// The partition counts of the source and repartition topics.
     partitions: BTreeMap<String, i32>,
-    /// The latest partition counts of the sources, and the task that fetches them.
-    observed: (Arc<Mutex<BTreeMap<String, i32>>>, task::AbortOnDrop),
+    /// The latest state of the sources, and the task that fetches it.
+    observed: (Arc<Mutex<Observed>>, task::AbortOnDrop),
+}
+
+#[derive(Debug, Default)]
+struct Observed {
+    /// The partition count of each topic.
+    counts: BTreeMap<String, i32>,
+    /// The end offsets of the partitions whose current leader has answered the last poll.
+    ends: BTreeMap<TopicPartition, i64>,
 }
 
 impl std::fmt::Debug for LocalStreams {
@@ -91,15 +99,15 @@ impl LocalStreams {
         let (known, others) = (partitions.clone(), Arc::clone(&tasks.partitions_of));
         tasks.partitions_of = Arc::new(move |topic| known.get(topic).copied().unwrap_or_else(|| others(topic)));
         let consumer = source_consumer(config, cluster)?;
-        let observed = Arc::default();
-        let watcher = task::spawn("streams-partitions", watch(cluster.clone(), sources, Arc::clone(&observed)));
+        let (observed, watermarks) = (Arc::default(), Watermarks::new(topology, config));
+        let watching = watch(cluster.clone(), sources, watermarks.has_windows(), Arc::clone(&observed));
+        let watcher = task::spawn("streams-partitions", watching);
         let mut streams = Self {
             tasks: Tasks::new(config.statestore_cache_max_bytes, &config.state_budget),
-            cluster: cluster.clone(),
             consumer,
             relay,
             committed_at: Instant::now(),
-            watermarks: Watermarks::new(topology, config),
+            watermarks,
             relayed: Positions::new(),
             raised_at: Instant::now(),
             topology: topology.clone(),
@@ -141,7 +149,7 @@ impl LocalStreams {
 
     /// Reads the partitions that were added to the sources from their beginning.
     fn add_partitions(&mut self) -> Result<(), RuntimeError> {
-        let mut changed = std::mem::take(&mut *self.observed.0.lock());
+        let mut changed = std::mem::take(&mut self.observed.0.lock().counts);
         changed.retain(|topic, count| self.partitions.get(topic) != Some(count));
         if changed.is_empty() {
             return Ok(());
@@ -248,12 +256,10 @@ impl LocalStreams {
         for live in self.tasks.live.values().filter(|live| live.task.cached_bytes() == 0) {
             self.relayed.extend(live.positions(position).map(|(tp, position)| (tp.clone(), position)));
         }
-        let view = self.cluster.view();
-        // The consumer keeps the last high watermark of an offline partition, which would make it look idle.
-        let online_end = |tp: &TopicPartition| {
-            let known = view.topic(&tp.topic).and_then(|topic| topic.partition(tp.partition));
-            consumer.high_watermark(tp).filter(|_| known.is_none_or(|partition| partition.leader >= 0))
-        };
+        let polled = self.observed.0.lock().ends.clone();
+        // The consumer's high watermark alone would make a partition look idle whose leader is offline or isolated.
+        let online_end =
+            |tp: &TopicPartition| polled.get(tp).map(|end| consumer.high_watermark(tp).unwrap_or(0).max(*end));
         let end = |tp: &TopicPartition| Some((tp.clone(), relay.end(tp).or_else(|| online_end(tp))?));
         let ends = self.tasks.running_partitions().iter().filter_map(end).collect();
         self.watermarks.update(
@@ -280,13 +286,25 @@ impl LocalStreams {
     }
 }
 
-/// Keeps fetching the partition counts of topics. The consumer reports an unreachable cluster or a missing permission.
-async fn watch(cluster: Cluster, topics: Vec<String>, counts: Arc<Mutex<BTreeMap<String, i32>>>) {
+/// Keeps fetching the partition counts of topics, and their end offsets if `needs_ends`. The consumer reports an
+/// unreachable cluster or a missing permission.
+async fn watch(cluster: Cluster, topics: Vec<String>, needs_ends: bool, observed: Arc<Mutex<Observed>>) {
+    let mut end_offsets = EndOffsets::default();
     loop {
+        if needs_ends {
+            let (view, mut partitions) = (cluster.view(), Vec::new());
+            for topic in topics.iter().filter_map(|topic| view.topic(topic)) {
+                let numbers = (0..).take(topic.partitions.len());
+                partitions.extend(numbers.map(|partition| TopicPartition::new(&*topic.name, partition)));
+            }
+            let found = end_offsets.poll(&cluster, &partitions).await;
+            observed.lock().ends = found.into_iter().filter_map(|(tp, end)| Some((tp, end.ok()?.offset))).collect();
+        }
         time::sleep(REFRESH_INTERVAL).await;
         let described = cluster.describe(&topics).await.unwrap_or_default();
         for topic in described.iter().filter(|topic| !topic.partitions.is_empty()) {
-            counts.lock().insert(topic.name.to_string(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+            let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+            observed.lock().counts.insert(topic.name.to_string(), count);
         }
     }
 }
