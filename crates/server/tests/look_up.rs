@@ -61,11 +61,10 @@ impl Platform {
         ottla([&["get", "--bootstrap-server", &broker, "--schema-registry", &registry], words].concat())
     }
 
-    /// The output of each interface for the newest record of a key. `literal` is the key in SQL.
-    async fn answers(&mut self, topic: &str, key: &str, literal: &str) -> [(&'static str, String); 6] {
+    /// The output of each interface for the newest record of a key.
+    async fn answers(&mut self, topic: &str, key: &str) -> [(&'static str, String); 5] {
         let format = if key.starts_with('{') { "avro" } else { "string" };
         let path = format!("/topics/{topic}/keys/{}", path_segment(key));
-        let select = format!("SELECT * FROM {topic} WHERE key = {literal};");
         let text = |ran: Ran| ran.stdout + &ran.stderr;
         let found = self.records.of_key(topic, key, &KeyQuery::default()).await;
         let tool = self.mcp.call("get_record", json!({ "topic": topic, "key": key }));
@@ -73,7 +72,6 @@ impl Platform {
             ("Rust", found.map_or_else(|error| error.to_string(), |found| values_of(&found))),
             ("get", text(self.get(&[topic, key]))),
             ("REST", get(self.rest, &format!("{path}?key_format={format}")).await.body),
-            ("SQL", text(ottla(["sql", &format!("http://{}", self.sql), "--output", "JSON", "-e", &select]))),
             ("console", get(address(&self.node).unwrap(), &format!("/api{path}")).await.body),
             ("MCP", tool.get("structuredContent").unwrap_or(&tool).to_string()),
         ]
@@ -102,7 +100,7 @@ impl Platform {
     }
 
     async fn assert_incomplete(&mut self, topic: &str, key: &str, cause: &str) {
-        for (interface, answer) in self.answers(topic, key, &format!("'{key}'")).await {
+        for (interface, answer) in self.answers(topic, key).await {
             assert!(answer.contains("the lookup is incomplete") && answer.contains(cause), "{interface}: {answer}");
         }
     }
@@ -216,7 +214,16 @@ async fn check_history(platform: &mut Platform, seed: u64, index: &str, has_sche
                 true => (format!("{{\"id\":{n}}}"), format!("STRUCT(id := {n}{region})")),
                 false => (format!("k{n:02}"), format!("'k{n:02}'")),
             };
-            for (interface, answer) in platform.answers(&topic, &key, &literal).await {
+            let [found, scanned] =
+                [format!("key = {literal}"), format!("COALESCE(key = {literal}, FALSE)")].map(|filter| {
+                    let select = format!("SELECT value FROM {topic} WHERE {filter} ORDER BY 1;");
+                    let ran = ottla(["sql", &format!("http://{}", platform.sql), "-o", "csv", "-e", &select]);
+                    assert_eq!(ran.code, Some(0), "{context}, {select} {}", ran.stderr);
+                    ran.stdout
+                });
+            assert_eq!(found, scanned, "{context}, {key}");
+            assert!(values(&values_of(&newest[n])).iter().all(|value| found.contains(*value)), "{context}, {key}");
+            for (interface, answer) in platform.answers(&topic, &key).await {
                 assert_eq!(values(&answer), values(&values_of(&newest[n])), "{context}, {key}, {interface}: {answer}");
             }
         }

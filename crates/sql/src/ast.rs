@@ -1,16 +1,17 @@
-//! The statements of ksqlDB, as the parser reads them.
+//! Statements, as the parser reads them.
 //!
 //! Names are in the case in which they are compared: upper case, unless the statement has them in backticks. User types
 //! of `CREATE TYPE` are replaced by what they mean.
 
 mod expression;
-pub(crate) mod relational;
+pub mod relational;
 mod standard;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use expression::{Expression, Operator, TimeUnit};
+pub use relational::{CreateView, StandardQuery};
 pub(crate) use standard::cast_target;
 
 use crate::types::SqlType;
@@ -40,8 +41,21 @@ pub enum SourceKind {
 /// A statement.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Statement {
-    /// `SELECT`: a push query with `EMIT`, otherwise a pull query.
+    /// A push query: `SELECT` with `EMIT`, in ksqlDB's dialect.
     Query(Query),
+    /// A pull query, in standard SQL.
+    Select(StandardQuery),
+    /// `CREATE VIEW` or `CREATE MATERIALIZED VIEW`.
+    CreateView(CreateView),
+    /// `DROP VIEW` or `DROP MATERIALIZED VIEW`.
+    DropView {
+        /// `MATERIALIZED`.
+        is_materialized: bool,
+        /// `IF EXISTS`.
+        if_exists: bool,
+        /// Name.
+        name: String,
+    },
     /// `CREATE STREAM` or `CREATE TABLE` with columns.
     CreateSource(CreateSource),
     /// `CREATE STREAM … AS SELECT` or `CREATE TABLE … AS SELECT`.
@@ -253,6 +267,10 @@ pub enum Listing {
     Streams,
     /// `TABLES`.
     Tables,
+    /// `VIEWS`.
+    Views,
+    /// `MATERIALIZED VIEWS`.
+    MaterializedViews,
     /// `FUNCTIONS`.
     Functions,
     /// `CONNECTORS`, of one direction if it is named.
@@ -337,9 +355,7 @@ pub enum Assertion {
     Source(CreateSource),
 }
 
-/// A `SELECT`. For `SELECT DISTINCT`, `ORDER BY` and `OFFSET`, see [`Parsed::text`]. Of a statement with
-/// subqueries in `FROM`, this is the innermost one. Without `FROM`, the source has a name that no stream can have.
-/// The same holds for the query of a materialized view, and for others that these fields cannot represent.
+/// The `SELECT` of a push or persistent query, in ksqlDB's dialect.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     /// What is selected.
@@ -364,31 +380,6 @@ pub struct Query {
     pub limit: Option<u64>,
 }
 
-/// The clauses that only a pull query has. They are not in [`Query`], whose fields are a stable interface.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct PullClauses {
-    /// `SELECT DISTINCT`.
-    pub(crate) is_distinct: bool,
-    /// [`Expression::Star`] stands for `ALL`, here and in `GROUP BY`.
-    pub(crate) order_by: Vec<(Expression, SortOrder)>,
-    pub(crate) offset: Option<u64>,
-    /// The queries around this subquery. Each reads the result of the previous one.
-    pub(crate) outer: Vec<(Query, PullClauses)>,
-    /// The text of each selected expression that gets a generated name.
-    pub(crate) labels: Vec<String>,
-    /// The scalar subqueries of the whole statement, each after those that it contains. See [`Expression::subquery`].
-    pub(crate) scalars: Vec<(Query, PullClauses)>,
-    /// Whether the query is part of a scalar subquery.
-    pub(crate) is_scalar: bool,
-}
-
-impl PullClauses {
-    pub(crate) fn is_empty(&self) -> bool {
-        let has_subqueries = !self.outer.is_empty() || !self.scalars.is_empty() || self.is_scalar;
-        !self.is_distinct && self.order_by.is_empty() && self.offset.is_none() && !has_subqueries
-    }
-}
-
 /// The direction of an `ORDER BY` expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct SortOrder {
@@ -396,27 +387,18 @@ pub(crate) struct SortOrder {
     pub(crate) nulls_first: bool,
 }
 
-/// The source of a query without `FROM`.
-pub(crate) const NO_SOURCE: &str = "(none)";
-/// `F(DISTINCT x)` is represented as `F(DISTINCT(x))`: a call with this name.
-pub(crate) const DISTINCT: &str = "DISTINCT";
-/// `F(x) FILTER (WHERE c)` is represented with an additional last argument: a call with this name.
-pub(crate) const AGGREGATE_FILTER: &str = "FILTER WHERE";
+impl Statement {
+    /// Whether it starts a persistent query with a `SELECT`.
+    pub(crate) fn starts_query(&self) -> bool {
+        matches!(self, Self::CreateAs(_) | Self::InsertInto { .. }) || self.as_materialized_view().is_some()
+    }
 
-/// Separates the condition of `FILTER` from the arguments of a call.
-pub(crate) fn split_filter(arguments: &[Expression]) -> (&[Expression], Option<&Expression>) {
-    match arguments {
-        [rest @ .., Expression::Call { name, arguments }] if name == AGGREGATE_FILTER => (rest, arguments.first()),
-        _ => (arguments, None),
+    pub(crate) fn as_materialized_view(&self) -> Option<&CreateView> {
+        if let Self::CreateView(create @ CreateView { is_materialized: true, .. }) = self { Some(create) } else { None }
     }
 }
 
 impl Query {
-    /// Whether the query has a `FROM` clause.
-    pub(crate) fn has_source(&self) -> bool {
-        self.from.source != NO_SOURCE
-    }
-
     /// The expressions of the `SELECT` list and of `WHERE`.
     pub(crate) fn select_and_filter(&self) -> impl Iterator<Item = &Expression> {
         let selected = self.select.iter().filter_map(|item| match item {

@@ -42,6 +42,11 @@ impl Causes {
         }
     }
 
+    /// Appends the causes of another source.
+    pub(crate) fn merge(&mut self, mut other: Self) {
+        self.0.append(&mut other.0);
+    }
+
     pub(crate) fn total(&self) -> u64 {
         self.0.iter().map(|cause| cause.count).sum()
     }

@@ -21,6 +21,8 @@ pub enum SqlType {
         /// The digits after the point.
         scale: u32,
     },
+    /// A decimal number of standard SQL whose values each have their own scale.
+    Numeric,
     /// Text.
     String,
     /// Bytes.
@@ -31,6 +33,10 @@ pub enum SqlType {
     Date,
     /// Milliseconds since the Unix epoch.
     Timestamp,
+    /// `TIMESTAMP` in standard SQL: a date and time with microseconds, without a time zone.
+    TimestampMicros,
+    /// `TIMESTAMPTZ`: an instant with microseconds.
+    TimestampTz,
     /// Elements of one type.
     Array(Arc<SqlType>),
     /// Keys of one type, values of another.
@@ -76,11 +82,13 @@ impl SqlType {
             Self::Bigint => "BIGINT",
             Self::Double => "DOUBLE",
             Self::Decimal { .. } => "DECIMAL",
+            Self::Numeric => "NUMERIC",
             Self::String => "STRING",
             Self::Bytes => "BYTES",
             Self::Time => "TIME",
             Self::Date => "DATE",
-            Self::Timestamp => "TIMESTAMP",
+            Self::Timestamp | Self::TimestampMicros => "TIMESTAMP",
+            Self::TimestampTz => "TIMESTAMPTZ",
             Self::Array(_) => "ARRAY",
             Self::Map(..) => "MAP",
             Self::Struct(_) => "STRUCT",
@@ -90,7 +98,56 @@ impl SqlType {
     /// Whether it is a number.
     #[must_use]
     pub fn is_number(&self) -> bool {
-        matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal { .. })
+        matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal { .. } | Self::Numeric)
+    }
+
+    /// Whether it is `DECIMAL` or `NUMERIC`.
+    pub(crate) fn is_decimal(&self) -> bool {
+        matches!(self, Self::Decimal { .. } | Self::Numeric)
+    }
+
+    /// Whether it is one of the three types of timestamps.
+    pub(crate) fn is_timestamp(&self) -> bool {
+        matches!(self, Self::Timestamp | Self::TimestampMicros | Self::TimestampTz)
+    }
+
+    /// Whether ksqlDB has the type and all its parts.
+    pub(crate) fn is_of_ksqldb(&self) -> bool {
+        match self {
+            Self::Numeric | Self::TimestampMicros | Self::TimestampTz => false,
+            Self::Array(element) => element.is_of_ksqldb(),
+            Self::Map(key, value) => key.is_of_ksqldb() && value.is_of_ksqldb(),
+            Self::Struct(fields) => fields.iter().all(|field| field.sql_type.is_of_ksqldb()),
+            _ => true,
+        }
+    }
+
+    /// The type in standard SQL, where timestamps have microseconds.
+    #[must_use]
+    pub fn in_standard_sql(&self) -> Self {
+        self.replacing(&|plain| if *plain == Self::Timestamp { Self::TimestampMicros } else { plain.clone() })
+    }
+
+    /// The nearest type that ksqlDB has.
+    #[must_use]
+    pub fn in_ksqldb(&self) -> Self {
+        self.replacing(&|plain| match plain {
+            Self::TimestampMicros | Self::TimestampTz => Self::Timestamp,
+            Self::Numeric => Self::Decimal { precision: 38, scale: 12 },
+            other => other.clone(),
+        })
+    }
+
+    /// Replaces the types without parts, also within arrays, maps and structs.
+    fn replacing(&self, replace: &dyn Fn(&Self) -> Self) -> Self {
+        match self {
+            Self::Array(element) => Self::array(element.replacing(replace)),
+            Self::Map(key, value) => Self::map(key.replacing(replace), value.replacing(replace)),
+            Self::Struct(fields) => {
+                Self::structure(fields.iter().map(|field| (field.name.clone(), field.sql_type.replacing(replace))))
+            }
+            plain => replace(plain),
+        }
     }
 }
 

@@ -23,7 +23,7 @@ pub enum Value {
     Bigint(i64),
     /// Floating point.
     Double(f64),
-    /// A decimal number, with the scale of its type.
+    /// A decimal number, with the scale of its type unless that is `NUMERIC`.
     Decimal(BigDecimal),
     /// Text.
     String(Arc<str>),
@@ -35,6 +35,8 @@ pub enum Value {
     Date(i32),
     /// Milliseconds since the Unix epoch.
     Timestamp(i64),
+    /// Microseconds since the Unix epoch, for the timestamps of standard SQL.
+    Micros(i64),
     /// Elements.
     Array(Arc<[Value]>),
     /// Entries in the order of their keys, each key once: [`Value::map`] makes it so.
@@ -93,6 +95,7 @@ impl Value {
             Self::Array(_) => 11,
             Self::Map(_) => 12,
             Self::Struct(_) => 13,
+            Self::Micros(_) => 14,
         }
     }
 }
@@ -104,9 +107,9 @@ impl Ord for Value {
             (Self::Integer(left), Self::Integer(right))
             | (Self::Time(left), Self::Time(right))
             | (Self::Date(left), Self::Date(right)) => left.cmp(right),
-            (Self::Bigint(left), Self::Bigint(right)) | (Self::Timestamp(left), Self::Timestamp(right)) => {
-                left.cmp(right)
-            }
+            (Self::Bigint(left), Self::Bigint(right))
+            | (Self::Timestamp(left), Self::Timestamp(right))
+            | (Self::Micros(left), Self::Micros(right)) => left.cmp(right),
             (Self::Double(left), Self::Double(right)) => left.total_cmp(right),
             (Self::Decimal(left), Self::Decimal(right)) => left.cmp(right),
             (Self::String(left), Self::String(right)) => left.cmp(right),
@@ -139,7 +142,7 @@ impl Hash for Value {
             Self::Null => {}
             Self::Boolean(value) => value.hash(state),
             Self::Integer(value) | Self::Time(value) | Self::Date(value) => value.hash(state),
-            Self::Bigint(value) | Self::Timestamp(value) => value.hash(state),
+            Self::Bigint(value) | Self::Timestamp(value) | Self::Micros(value) => value.hash(state),
             Self::Double(value) => value.to_bits().hash(state),
             Self::Decimal(value) => value.hash(state),
             Self::String(value) => value.hash(state),

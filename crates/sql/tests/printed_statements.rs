@@ -186,7 +186,7 @@ fn query() -> impl Strategy<Value = Query> {
     let sources = (vec(select_item(), 1..3), from, vec(join(), 0..2), option::of(window()));
     let keys = || vec(query_expression(), 0..3);
     let clauses = (option::of(query_expression()), keys(), keys(), option::of(query_expression()));
-    let emit = select(vec![None, Some(Emit::Changes), Some(Emit::Final)]);
+    let emit = select(vec![Some(Emit::Changes), Some(Emit::Final)]);
     (sources, clauses, emit, option::of(0_u64..1000)).prop_map(|(sources, clauses, emit, limit)| {
         let (select, from, joins, window) = sources;
         let (filter, group_by, partition_by, having) = clauses;

@@ -105,6 +105,8 @@ pub(crate) struct EventTime {
     pub(crate) watermark_ms: i64,
     /// Final results are due up to this time, even if their node has seen no later record.
     pub(crate) final_ms: i64,
+    /// The highest timestamp from the future that has not advanced the stream time, or -1.
+    pub(crate) ignored_ms: i64,
     /// Whether the task continues without a watermark once this one has passed all nodes.
     pub(crate) is_last: bool,
     pub(crate) output_ms: i64,
@@ -121,6 +123,7 @@ impl Default for EventTime {
             is_pending: false,
             watermark_ms: UNLIMITED,
             final_ms: -1,
+            ignored_ms: -1,
             is_last: false,
             output_ms: UNLIMITED,
             counts: RecordCounts::default(),

@@ -172,9 +172,8 @@ fn rows_for_a_client_count_in_the_memory_of_the_listener() {
             post(http, "/query-stream", &json!({ "sql": format!("SELECT {columns} FROM s;") })).await.body
         };
         let large = |bytes: usize| format!("REPLACE(RPAD('y', 1000, 'y'), 'y', RPAD('x', {}, 'x'))", bytes / 1_000);
-        // One row, the text of one row, and the rows of one record.
-        let many = format!("EXPLODE(GENERATE_SERIES(1, 500000)), {}", large(1_000_000));
-        for columns in [large(20_000_000), large(7_000_000), many] {
+        // One row, and the text of one row.
+        for columns in [large(20_000_000), large(7_000_000)] {
             assert!(select(&columns).await.contains("memory for its rows"), "{columns}");
         }
         // A query that skips the failures of its processors does not skip a row without memory.

@@ -1,5 +1,6 @@
 //! Expressions, as the parser reads them.
 
+use super::relational::{AggregateCall, Subquery, WindowCall};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -87,6 +88,12 @@ pub enum Expression {
         /// Arguments.
         arguments: Vec<Expression>,
     },
+    /// A call of an aggregate function in standard SQL. Before names are resolved, a plain one is a [`Self::Call`].
+    Aggregate(Box<AggregateCall>),
+    /// A call of a window function.
+    Over(Box<WindowCall>),
+    /// A subquery.
+    Subquery(Box<Subquery>),
     /// The `*` of `COUNT(*)`.
     Star,
     /// `(x, y) => body`.
@@ -160,4 +167,11 @@ pub enum TimeUnit {
     Months,
     /// `YEARS`.
     Years,
+}
+
+impl Expression {
+    /// The operand of its casts. In standard SQL, a cast of a column keeps its name.
+    pub(crate) fn uncast(&self) -> &Self {
+        if let Self::Cast(operand, _) = self { operand.uncast() } else { self }
+    }
 }

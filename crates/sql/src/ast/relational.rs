@@ -1,32 +1,44 @@
-//! Queries of standard SQL with several sources, as materialized views and relational pull queries have them.
-//!
-//! The variants of [`Statement`] and [`Expression`] are a stable interface. So a [`super::Query`] only carries the text
-//! of such a query, and an expression refers to its subqueries and windows through a [`Marker`].
+//! Queries of standard SQL: pull queries, and those of views.
 
-use super::{CreateAs, Expression, JoinKind, Relation, SelectItem, SortOrder, Statement};
-use crate::value::Value;
+use std::sync::Arc;
 
-/// The source of a [`super::Query`] that carries the text of a relational query.
-const RELATIONAL: &str = "(relational)";
+use super::{Expression, JoinKind, Operator, Properties, SelectItem, SortOrder};
+
 /// How the stored text of a materialized view begins.
 pub(crate) const CREATE_VIEW: &str = "CREATE MATERIALIZED VIEW ";
 
-/// A whole query with the parts that its expressions refer to.
+/// The query of a statement.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Syntax {
-    pub(crate) query: Query,
-    pub(crate) parts: Parts,
+pub struct StandardQuery {
+    pub(crate) query: Arc<Query>,
+    /// As it was written, with its variables replaced.
+    pub text: String,
+    /// Whether it has a cast such as `VARCHAR(20)`. The parser accepts that, because a stored view can have one.
+    pub(crate) has_type_length: bool,
 }
 
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Parts {
-    pub(crate) subqueries: Vec<Query>,
-    pub(crate) windows: Vec<Window>,
+/// `CREATE VIEW` or `CREATE MATERIALIZED VIEW`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateView {
+    /// `MATERIALIZED`.
+    pub is_materialized: bool,
+    /// `OR REPLACE`.
+    pub or_replace: bool,
+    /// `IF NOT EXISTS`.
+    pub if_not_exists: bool,
+    /// Name.
+    pub name: String,
+    /// New names for the first columns.
+    pub columns: Vec<String>,
+    /// `WITH`.
+    pub properties: Properties,
+    /// What follows `AS`.
+    pub query: StandardQuery,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Query {
-    pub(crate) with: Vec<(Alias, Query)>,
+    pub(crate) with: Vec<(Alias, Arc<Query>)>,
     pub(crate) body: Body,
     /// [`Expression::Star`] stands for `ALL`.
     pub(crate) order_by: Vec<(Expression, SortOrder)>,
@@ -37,23 +49,34 @@ pub(crate) struct Query {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Body {
     Select(Box<Select>),
-    /// Queries in a union, or one in parentheses. Duplicates are removed from the first `distinct` of them together.
-    Union {
+    Values(Vec<Vec<Expression>>),
+    Parenthesized(Box<Query>),
+    /// The same operation between each of two or more queries and the result so far.
+    Set {
+        operation: SetOperation,
+        keeps_duplicates: bool,
         parts: Vec<Query>,
-        distinct: usize,
     },
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SetOperation {
+    Union,
+    Intersect,
+    Except,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Select {
     pub(crate) is_distinct: bool,
+    pub(crate) distinct_on: Vec<Expression>,
     pub(crate) items: Vec<SelectItem>,
     /// The text of each item that gets a generated name.
     pub(crate) labels: Vec<String>,
     pub(crate) from: Option<Table>,
     pub(crate) filter: Option<Expression>,
-    /// [`Expression::Star`] stands for `ALL`.
-    pub(crate) group_by: Vec<Expression>,
+    /// The grouping sets; none without `GROUP BY`. [`Expression::Star`] stands for `ALL`.
+    pub(crate) group_by: Vec<Vec<Expression>>,
     pub(crate) having: Option<Expression>,
     pub(crate) windows: Vec<(String, Window)>,
     pub(crate) qualify: Option<Expression>,
@@ -72,6 +95,13 @@ pub(crate) enum Table {
     /// A stream, a table, a view, a topic or a `WITH` query.
     Named(String),
     Query(Box<Query>),
+    /// A subquery that can use the columns of the tables before it.
+    Lateral(Box<Query>),
+    /// Calls of set-returning functions, whose rows are read in step. They can use the tables before them too.
+    Functions {
+        calls: Vec<Expression>,
+        has_ordinality: bool,
+    },
     Aliased(Box<Table>, Alias),
     TimeWindows(Box<TimeWindows>),
     Join {
@@ -86,6 +116,7 @@ pub(crate) enum JoinCondition {
     None,
     On(Expression),
     Using(Vec<String>),
+    Natural,
 }
 
 /// `TUMBLE`, `HOP` or `SESSION`.
@@ -96,6 +127,39 @@ pub(crate) struct TimeWindows {
     pub(crate) partition_by: Vec<String>,
     pub(crate) time: String,
     pub(crate) intervals: Vec<Expression>,
+}
+
+/// A query in an expression.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Subquery {
+    pub(crate) usage: Usage,
+    pub(crate) query: Arc<Query>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Usage {
+    Scalar,
+    Exists,
+    /// `value = ANY (…)`, or `IN`. `ALL` is the negation of `ANY` with the opposite operator.
+    Any(Expression, Operator),
+}
+
+/// A call of an aggregate or window function with the clauses that only these have.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct AggregateCall {
+    pub(crate) name: String,
+    pub(crate) arguments: Vec<Expression>,
+    pub(crate) is_distinct: bool,
+    /// `ORDER BY` among the arguments, or in `WITHIN GROUP`.
+    pub(crate) order_by: Vec<(Expression, SortOrder)>,
+    pub(crate) filter: Option<Expression>,
+}
+
+/// A call with `OVER`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct WindowCall {
+    pub(crate) call: AggregateCall,
+    pub(crate) window: Window,
 }
 
 /// What follows `OVER`.
@@ -110,10 +174,24 @@ pub(crate) struct Window {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Frame {
-    /// `RANGE`, as opposed to `ROWS`.
-    pub(crate) is_range: bool,
+    pub(crate) units: FrameUnits,
     pub(crate) start: FrameBound,
     pub(crate) end: FrameBound,
+    pub(crate) exclusion: Option<Exclusion>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) enum FrameUnits {
+    Rows,
+    Range,
+    Groups,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) enum Exclusion {
+    CurrentRow,
+    Group,
+    Ties,
 }
 
 /// An offset of `None` is `UNBOUNDED`.
@@ -124,77 +202,48 @@ pub(crate) enum FrameBound {
     Following(Option<Expression>),
 }
 
-/// A part of an expression that is represented as a call. Its first argument is an index into [`Parts`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Marker {
-    Scalar,
-    Exists,
-    /// The second argument is the value to look for.
-    In,
-    /// The second argument is the call of the window function.
-    Over,
-}
-
-impl Marker {
-    const NAMES: [(Self, &str); 4] = [
-        (Self::Scalar, "(scalar subquery)"),
-        (Self::Exists, "(EXISTS subquery)"),
-        (Self::In, "(IN subquery)"),
-        (Self::Over, "(window function)"),
-    ];
-
-    pub(crate) fn call(self, index: usize, operands: impl IntoIterator<Item = Expression>) -> Expression {
-        let index = Expression::Literal(Value::Bigint(index as i64));
-        let name = Self::NAMES[self as usize].1.to_owned();
-        Expression::Call { name, arguments: std::iter::once(index).chain(operands).collect() }
-    }
-
-    /// Whether a call with this name is a marker. The parser refuses it, because it could refer to its own subquery.
-    pub(crate) fn is_name(name: &str) -> bool {
-        Self::NAMES.iter().any(|(_, known)| *known == name)
-    }
-
-    /// The inverse of [`Self::call`].
-    pub(crate) fn of(expression: &Expression) -> Option<(Self, usize, &[Expression])> {
-        let Expression::Call { name, arguments } = expression else { return None };
-        let (marker, _) = Self::NAMES.into_iter().find(|(_, known)| known == name)?;
-        let [Expression::Literal(Value::Bigint(index)), operands @ ..] = arguments.as_slice() else { return None };
-        Some((marker, usize::try_from(*index).ok()?, operands))
+impl From<Body> for Query {
+    fn from(body: Body) -> Self {
+        Self { with: Vec::new(), body, order_by: Vec::new(), limit: None, offset: 0 }
     }
 }
 
-impl super::Query {
-    /// Stands for a relational query, whose text has no semicolon.
-    pub(crate) fn relational(text: &str) -> Self {
+type Change<'c> = &'c mut dyn FnMut(&Expression) -> Expression;
+
+fn map_order(keys: &[(Expression, SortOrder)], change: Change<'_>) -> Vec<(Expression, SortOrder)> {
+    keys.iter().map(|(by, order)| (change(by), *order)).collect()
+}
+
+impl AggregateCall {
+    pub(crate) fn operands(&self) -> impl Iterator<Item = &Expression> {
+        self.arguments.iter().chain(self.order_by.iter().map(|(by, _)| by)).chain(&self.filter)
+    }
+
+    /// The same call with other [`Self::operands`].
+    pub(crate) fn map(&self, change: Change<'_>) -> Self {
         Self {
-            select: vec![SelectItem::Single { expression: Expression::Literal(Value::string(text)), alias: None }],
-            from: Relation { source: RELATIONAL.to_owned(), alias: RELATIONAL.to_owned() },
-            joins: Vec::new(),
-            window: None,
-            filter: None,
-            group_by: Vec::new(),
-            partition_by: Vec::new(),
-            having: None,
-            emit: None,
-            limit: None,
-        }
-    }
-
-    /// The inverse of [`Self::relational`].
-    pub(crate) fn relational_text(&self) -> Option<&str> {
-        match self.select.as_slice() {
-            [SelectItem::Single { expression: Expression::Literal(Value::String(text)), .. }] => {
-                (self.from.source == RELATIONAL).then_some(text)
-            }
-            _ => None,
+            name: self.name.clone(),
+            arguments: self.arguments.iter().map(&mut *change).collect(),
+            is_distinct: self.is_distinct,
+            order_by: map_order(&self.order_by, change),
+            filter: self.filter.as_ref().map(change),
         }
     }
 }
 
-impl Statement {
-    /// The statement and the text of its query, if it is `CREATE MATERIALIZED VIEW`.
-    pub(crate) fn as_view(&self) -> Option<(&CreateAs, &str)> {
-        let Self::CreateAs(create) = self else { return None };
-        Some((create, create.query.relational_text()?))
+impl Window {
+    /// Its expressions, other than the offsets of its frame, which are constants.
+    pub(crate) fn operands(&self) -> impl Iterator<Item = &Expression> {
+        self.partition_by.iter().chain(self.order_by.iter().map(|(by, _)| by))
+    }
+
+    /// The same window with other [`Self::operands`].
+    pub(crate) fn map(&self, change: Change<'_>) -> Self {
+        Self {
+            base: self.base.clone(),
+            partition_by: self.partition_by.iter().map(&mut *change).collect(),
+            order_by: map_order(&self.order_by, change),
+            frame: self.frame.clone(),
+        }
     }
 }

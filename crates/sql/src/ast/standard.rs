@@ -1,4 +1,4 @@
-//! Standard syntax that [`Expression`], whose variants are a stable interface, represents as function calls.
+//! Syntax whose meaning in ksqlDB's dialect depends on the version of its expressions.
 
 use super::{Expression, Operator};
 use crate::types::SqlType;
@@ -8,29 +8,12 @@ use crate::value::Value;
 const CASTS: [(&str, SqlType); 3] =
     [("::BOOLEAN", SqlType::Boolean), ("::INTEGER", SqlType::Integer), ("::BIGINT", SqlType::Bigint)];
 
-/// The name of the call that represents a scalar subquery.
-const SUBQUERY: &str = "SCALAR SUBQUERY";
-
 /// The target type, if a call with this name represents `::`.
 pub(crate) fn cast_target(name: &str) -> Option<SqlType> {
     CASTS.into_iter().find(|(known, _)| *known == name).map(|(_, to)| to)
 }
 
 impl Expression {
-    /// Represents the scalar subquery with this index in [`super::PullClauses::scalars`].
-    pub(crate) fn subquery(index: usize) -> Self {
-        Self::Call { name: SUBQUERY.to_owned(), arguments: vec![Self::Literal(Value::Bigint(index as i64))] }
-    }
-
-    /// The inverse of [`Self::subquery`].
-    pub(crate) fn subquery_index(&self) -> Option<usize> {
-        let Self::Call { name, arguments } = self else { return None };
-        match arguments.as_slice() {
-            [Self::Literal(Value::Bigint(index))] if name == SUBQUERY => usize::try_from(*index).ok(),
-            _ => None,
-        }
-    }
-
     /// Converts a `CAST` to the same cast with `::`.
     pub(crate) fn with_double_colon(self) -> Self {
         let Self::Cast(value, to) = self else { return self };

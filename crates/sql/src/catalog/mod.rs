@@ -13,7 +13,7 @@ pub use error::StatementError;
 pub use schema::{Column, Place, Schema};
 pub use source::{Coding, Source, TimestampColumn, Topic, WindowInfo, WindowType, kind_name};
 
-use crate::ast::SourceKind;
+use crate::ast::{SourceKind, StandardQuery};
 use crate::planner::Step;
 use crate::types::SqlType;
 use schema::quoted;
@@ -45,6 +45,8 @@ pub struct QueryEntry {
 /// A change of the catalog.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
+    /// A new view that is not materialized, or its replacement.
+    AddView(Arc<PlainView>),
     /// Adds a stream or table.
     Create {
         /// The new source.
@@ -83,11 +85,37 @@ pub enum Change {
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
     sources: BTreeMap<String, Arc<Source>>,
+    views: BTreeMap<String, Arc<PlainView>>,
     types: BTreeMap<String, SqlType>,
     queries: BTreeMap<String, Arc<QueryEntry>>,
 }
 
+/// A view that is not materialized.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PlainView {
+    /// Name.
+    pub name: String,
+    /// New names for the first columns of its query.
+    pub columns: Vec<String>,
+    /// Query.
+    pub query: StandardQuery,
+    /// The names in the `FROM` clauses of its query.
+    pub reads: BTreeSet<String>,
+}
+
 impl Catalog {
+    /// A view that is not materialized.
+    #[must_use]
+    pub fn view(&self, name: &str) -> Option<&Arc<PlainView>> {
+        self.views.get(name)
+    }
+
+    /// The views that are not materialized, by name.
+    #[must_use]
+    pub fn views(&self) -> &BTreeMap<String, Arc<PlainView>> {
+        &self.views
+    }
+
     /// A stream or table.
     #[must_use]
     pub fn source(&self, name: &str) -> Option<&Arc<Source>> {
@@ -140,6 +168,10 @@ impl Catalog {
                 let kind = if source.kind == SourceKind::Stream { "Stream" } else { "Table" };
                 Ok(format!("{kind} {} altered.", source.name))
             }
+            Change::AddView(view) => {
+                self.views.insert(view.name.clone(), Arc::clone(view));
+                Ok("View created".to_owned())
+            }
             Change::Drop { name } => self.drop_source(name),
             Change::AddType { name, sql_type } => Ok(match self.types.get(name) {
                 Some(known) => format!("Type {name} is already defined as {known}"),
@@ -157,6 +189,10 @@ impl Catalog {
 
     fn create(&mut self, source: &Source, or_replace: bool, if_not_exists: bool) -> Result<String, StatementError> {
         let kind = kind_name(source.kind);
+        if self.views.contains_key(&source.name) {
+            let message = format!("Cannot add {kind} {}: its name is taken by an existing view.", quoted(&source.name));
+            return if if_not_exists { Ok(message) } else { Err(StatementError(message)) };
+        }
         if let Some(existing) = self.sources.get(&source.name) {
             let existing_kind = kind_name(existing.kind);
             // ksqlDB's Java client recognizes the notice of `IF NOT EXISTS` by the prefix "Cannot add".
@@ -184,6 +220,17 @@ impl Catalog {
     }
 
     fn drop_source(&mut self, name: &str) -> Result<String, StatementError> {
+        let views =
+            Vec::from_iter(self.views.values().filter(|view| view.reads.contains(name)).map(|view| &*view.name));
+        if !views.is_empty() {
+            let views = views.join(", ");
+            return Err(StatementError(format!(
+                "Cannot drop {name} because other objects depend on it. Drop {views} first."
+            )));
+        }
+        if self.views.remove(name).is_some() {
+            return Ok(format!("Dropped {}.", quoted(name)));
+        }
         let Some(source) = self.sources.get(name) else {
             return Ok(format!("Stream or table {} does not exist.", quoted(name)));
         };

@@ -96,6 +96,15 @@ impl fmt::Display for Column {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Schema {
     columns: Vec<Column>,
+    /// The columns as they were declared, if one of them has a type that ksqlDB lacks.
+    declared: Option<Vec<Column>>,
+}
+
+/// The same columns with other types.
+pub(crate) fn retyped(columns: &[Column], change: fn(&SqlType) -> SqlType) -> Vec<Column> {
+    let mut columns = columns.to_vec();
+    columns.iter_mut().for_each(|column| column.field.sql_type = change(&column.field.sql_type));
+    columns
 }
 
 impl Schema {
@@ -110,7 +119,23 @@ impl Schema {
                 return Err(column.clone());
             }
         }
-        Ok(Self { columns })
+        Ok(Self { columns, declared: None })
+    }
+
+    /// As [`Self::new`], for the columns of a statement of ksqlDB, which get its nearest types.
+    pub(crate) fn declare(declared: Vec<Column>) -> Result<Self, Column> {
+        let columns = Self::new(retyped(&declared, SqlType::in_ksqldb))?.columns;
+        Ok(Self { declared: (declared != columns).then_some(declared), columns })
+    }
+
+    /// The columns with the types that their statement names.
+    pub(crate) fn declared(&self) -> &[Column] {
+        self.declared.as_ref().unwrap_or(&self.columns)
+    }
+
+    /// The columns as a standard query reads them.
+    pub(crate) fn in_standard_sql(&self) -> Self {
+        Self { columns: retyped(self.declared(), SqlType::in_standard_sql), declared: None }
     }
 
     /// Key columns, then value columns. Names are checked by the caller.
@@ -118,7 +143,7 @@ impl Schema {
     pub fn of(key: Vec<Field>, value: Vec<Field>) -> Self {
         let key = key.into_iter().map(|field| Column { field, place: Place::Key });
         let value = value.into_iter().map(|field| Column { field, place: Place::Value });
-        Self { columns: key.chain(value).collect() }
+        Self { columns: key.chain(value).collect(), declared: None }
     }
 
     /// All columns in their order.

@@ -135,6 +135,12 @@ impl Source {
         self.topic.window.is_some()
     }
 
+    /// The source as a standard query reads it: with microseconds, and with `NUMERIC` and `TIMESTAMPTZ` where its
+    /// statement names them.
+    pub(crate) fn in_standard_sql(&self) -> Self {
+        Self { schema: self.schema.in_standard_sql(), ..self.clone() }
+    }
+
     /// Whether it is a materialized view.
     pub(crate) fn is_view(&self) -> bool {
         self.is_query_result && self.text.starts_with(crate::ast::relational::CREATE_VIEW)

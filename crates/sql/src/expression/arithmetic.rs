@@ -1,10 +1,7 @@
 //! `+`, `-`, `*`, `/` and `%`, and signs.
 
-use std::sync::Arc;
-
 use bigdecimal::Zero;
 
-use super::checks::{Checker, ValueChecks};
 use super::compiler::{Compiler, Typed};
 use super::decimal;
 use super::error::TypeError;
@@ -27,19 +24,20 @@ impl Compiler<'_> {
     ) -> Result<Typed<'e>, TypeError> {
         let value = self.compile(value)?;
         let unsupported = |operand| TypeError::Sign { expression: expression.to_string(), operand };
-        let sql_type = value.sql_type().ok_or_else(|| unsupported("NULL"))?.clone();
-        if !sql_type.is_number() {
-            return Err(unsupported(sql_type.base_name()));
-        }
+        let Some(sql_type) = value.sql_type().filter(|own| own.is_number()).cloned() else {
+            let name = value.sql_type().map_or("NULL", SqlType::base_name);
+            let standard = Self::standard_sign(expression, is_minus, value).filter(|_| self.mode().is_postgres());
+            return standard.ok_or_else(|| unsupported(name));
+        };
         let (node, mode) = (value.node, self.mode());
         if !is_minus {
             return Ok(Typed::new(expression, sql_type, node));
         }
         let node: Node = Box::new(move |context| match node(context)? {
             Value::Null if mode.allows_null() => Ok(Value::Null),
-            Value::Integer(i32::MIN) | Value::Bigint(i64::MIN) if mode.is_analytic => Err(overflow()),
-            Value::Integer(value) => Ok(Value::Integer(value.wrapping_neg())),
-            Value::Bigint(value) => Ok(Value::Bigint(value.wrapping_neg())),
+            Value::Integer(i32::MIN) | Value::Bigint(i64::MIN) => Err(overflow()),
+            Value::Integer(value) => Ok(Value::Integer(-value)),
+            Value::Bigint(value) => Ok(Value::Bigint(-value)),
             Value::Double(value) => Ok(Value::Double(-value)),
             Value::Decimal(value) => Ok(Value::Decimal(-value)),
             _ => Err(null_operand()),
@@ -55,7 +53,6 @@ pub(super) fn arithmetic<'e>(
     left: Typed<'e>,
     right: Typed<'e>,
     mode: Mode,
-    checker: Option<&Checker>,
 ) -> Result<Typed<'e>, TypeError> {
     let name = |typed: &Typed<'_>| typed.sql_type().map_or("NULL", SqlType::base_name);
     let unsupported =
@@ -84,13 +81,7 @@ pub(super) fn arithmetic<'e>(
     let (left_type, right_type) = (operand(&left), operand(&right));
     let (left, right) = (left.converted(&left_type)?, right.converted(&right_type)?);
     let scale = if let SqlType::Decimal { scale, .. } = &result { *scale } else { 0 };
-    let checker = checker.filter(|_| operator == Operator::Divide && result != SqlType::Double);
-    let is_floored = checker.is_some_and(|checker| checker.is_floored(expression));
-    let node = match checker.and_then(|checker| checker.of_division(expression, scale)) {
-        Some(checks) => reporting_division(scale, left, right, mode, checks, is_floored),
-        None => node(operator, scale, left, right, mode),
-    };
-    Ok(Typed::new(expression, result, node))
+    Ok(Typed::new(expression, result, node(operator, scale, left, right, mode)))
 }
 
 fn null_operand() -> FunctionError {
@@ -116,25 +107,8 @@ fn result_type(operator: Operator, left: &SqlType, right: &SqlType) -> Option<Sq
     }
 }
 
-fn node(operator: Operator, scale: u32, left: Node, right: Node, mode: Mode) -> Node {
+pub(super) fn node(operator: Operator, scale: u32, left: Node, right: Node, mode: Mode) -> Node {
     Box::new(move |context| apply(operator, scale, mode, (left(context)?, right(context)?)))
-}
-
-/// A division that reports dropped digits.
-fn reporting_division(
-    scale: u32,
-    left: Node,
-    right: Node,
-    mode: Mode,
-    checks: Arc<ValueChecks>,
-    is_floored: bool,
-) -> Node {
-    Box::new(move |context| {
-        let operands = (left(context)?, right(context)?);
-        let quotient = apply(Operator::Divide, scale, mode, operands.clone())?;
-        checks.divided(&operands.0, &operands.1, &quotient, is_floored);
-        Ok(quotient)
-    })
 }
 
 /// Both operands already have the type of the result; decimals have digits of their own.
@@ -142,17 +116,13 @@ fn reporting_division(
 fn apply(operator: Operator, scale: u32, mode: Mode, operands: (Value, Value)) -> Result<Value, FunctionError> {
     match operands {
         (Value::Null, _) | (_, Value::Null) if mode.allows_null() => Ok(Value::Null),
-        (Value::Integer(left), Value::Integer(right)) if mode.is_analytic => {
+        (Value::Integer(left), Value::Integer(right)) => {
             i32::try_from(checked(operator, left.into(), right.into())?).map(Value::Integer).map_err(|_| overflow())
         }
-        (Value::Bigint(left), Value::Bigint(right)) if mode.is_analytic => {
-            checked(operator, left, right).map(Value::Bigint)
-        }
+        (Value::Bigint(left), Value::Bigint(right)) => checked(operator, left, right).map(Value::Bigint),
         (_, Value::Double(0.0)) if mode.is_standard() && matches!(operator, Operator::Divide | Operator::Modulo) => {
             Err(division_by_zero())
         }
-        (Value::Integer(left), Value::Integer(right)) => integer(operator, left, right).map(Value::Integer),
-        (Value::Bigint(left), Value::Bigint(right)) => bigint(operator, left, right).map(Value::Bigint),
         (Value::Double(left), Value::Double(right)) => Ok(Value::Double(double(operator, left, right))),
         (Value::String(left), Value::String(right)) => {
             limit::bytes(left.len() + right.len())?;
@@ -173,11 +143,11 @@ fn apply(operator: Operator, scale: u32, mode: Mode, operands: (Value, Value)) -
     }
 }
 
-fn division_by_zero() -> FunctionError {
+pub(super) fn division_by_zero() -> FunctionError {
     FunctionError::new("Division by zero")
 }
 
-fn overflow() -> FunctionError {
+pub(crate) fn overflow() -> FunctionError {
     FunctionError::new("The result overflows its integer type. CAST an operand to a wider type")
 }
 
@@ -194,31 +164,7 @@ fn checked(operator: Operator, left: i64, right: i64) -> Result<i64, FunctionErr
     result.ok_or_else(overflow)
 }
 
-/// Overflow wraps around.
-fn integer(operator: Operator, left: i32, right: i32) -> Result<i32, FunctionError> {
-    Ok(match operator {
-        Operator::Add => left.wrapping_add(right),
-        Operator::Subtract => left.wrapping_sub(right),
-        Operator::Multiply => left.wrapping_mul(right),
-        _ if right == 0 => return Err(division_by_zero()),
-        Operator::Modulo => left.wrapping_rem(right),
-        _ => left.wrapping_div(right),
-    })
-}
-
-/// Overflow wraps around.
-fn bigint(operator: Operator, left: i64, right: i64) -> Result<i64, FunctionError> {
-    Ok(match operator {
-        Operator::Add => left.wrapping_add(right),
-        Operator::Subtract => left.wrapping_sub(right),
-        Operator::Multiply => left.wrapping_mul(right),
-        _ if right == 0 => return Err(division_by_zero()),
-        Operator::Modulo => left.wrapping_rem(right),
-        _ => left.wrapping_div(right),
-    })
-}
-
-fn double(operator: Operator, left: f64, right: f64) -> f64 {
+pub(super) fn double(operator: Operator, left: f64, right: f64) -> f64 {
     match operator {
         Operator::Add => left + right,
         Operator::Subtract => left - right,

@@ -8,12 +8,13 @@ use super::compiler::{Compiler, Typed, is_printable};
 use super::error::TypeError;
 use super::node::{Context, Frame, Node, constant, forgiving};
 use super::standard::{Conversions, common_number};
-use crate::ast::{Expression, Operator, cast_target, split_filter};
+use super::standard_conversion;
+use crate::ast::{Expression, Operator, cast_target};
 use crate::functions::{
-    Argument, Body, Call, FunctionError, Lambda, Match, Overload, Pattern, Rules, Variables, canonical,
-    check_constants, limit, round_away_from_zero, version_1_body,
+    Argument, Body, Call, FunctionError, Lambda, Match, Overload, Pattern, Variables, canonical, check_constants,
+    limit, version_1_body,
 };
-use crate::time::{Interval, TimeError};
+use crate::time::{Interval, Span, TimeError, is_microsecond};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -74,6 +75,9 @@ impl Compiler<'_> {
         if self.registry.is_aggregate(name) || self.registry.is_table_function(name) {
             return Err(TypeError::Misplaced(expression.to_string()));
         }
+        if self.mode().is_postgres() {
+            return self.standard_call(expression, name, parts);
+        }
         self.coercing_call(expression, name, parts)
     }
 
@@ -94,7 +98,7 @@ impl Compiler<'_> {
         let string = |argument: &'e Expression| {
             if let Expression::Literal(Value::String(text)) = argument { Some(&**text) } else { None }
         };
-        let is_version_1 = self.mode().is_version_1();
+        let (is_version_1, is_postgres) = (self.mode().is_version_1(), self.mode().is_postgres());
         if is_version_1 && let Some(old) = expression.in_version_1() {
             return Some(self.in_place_of(expression, &old));
         }
@@ -102,9 +106,17 @@ impl Compiler<'_> {
             |text| if is_version_1 { Interval::parse_with(text, f64::trunc) } else { Interval::parse(text) };
         let constants = Vec::from_iter(arguments.iter().map(string));
         Some(match (canonical(name).as_str(), constants.as_slice(), arguments) {
-            _ if split_filter(arguments).1.is_some() => Err(TypeError::Misplaced(expression.to_string())),
             ("TRY_CAST", _, [Expression::Cast(value, to)]) => self.try_cast(expression, value, to),
             ("TRY_CAST", ..) => Err(TypeError::Result("Write TRY_CAST(value AS type).".to_owned())),
+            ("TO_INTERVAL", [Some(text)], _) if is_postgres => Span::parse(text)
+                .map_err(invalid)
+                .map(|span| Typed::new(expression, Span::sql_type(), constant(span.to_value()))),
+            ("DATE_PART", [Some(part), _], _) if is_postgres && part.eq_ignore_ascii_case("epoch") => return None,
+            ("DATE_PART" | "DATE_TRUNC", [Some(part), ..], _) | ("TO_INTERVAL", [_, Some(part)], _)
+                if is_postgres && is_microsecond(part) =>
+            {
+                return None;
+            }
             ("TO_INTERVAL", [Some(text)], _) => parse_interval(text)
                 .map_err(invalid)
                 .map(|interval| Typed::new(expression, Interval::sql_type(), constant(interval.to_value()))),
@@ -118,12 +130,7 @@ impl Compiler<'_> {
     /// Converts an argument of a call that ksqlDB's rules reject.
     fn relaxed<'e>(&self, name: &str, part: Part<'e>) -> Result<Part<'e>, TypeError> {
         let Part::Value(typed) = part else { return Ok(part) };
-        let takes = |wanted: SqlType| {
-            let (function, wanted) = (self.registry.describe(name), Pattern::Simple(wanted));
-            function.is_some_and(|function| {
-                function.signatures.iter().any(|signature| signature.parameters.contains(&wanted))
-            })
-        };
+        let takes = |wanted: SqlType| self.registry.takes(name, &Pattern::Simple(wanted));
         Ok(Part::Value(match typed.sql_type() {
             Some(own) if matches!(name, "CONCAT" | "CONCAT_WS") && is_printable(own) => {
                 typed.coerced(Some(&SqlType::String))?
@@ -179,6 +186,11 @@ impl Compiler<'_> {
         name: &str,
         mut parts: Vec<Part<'e>>,
     ) -> Result<Typed<'e>, TypeError> {
+        if !self.mode().is_postgres()
+            && parts.iter().any(|part| matches!(part, Part::Value(typed) if typed.has_standard_type()))
+        {
+            return self.with_standard_rules().standard_call(expression, name, parts);
+        }
         let find = |parts: &[Part<'e>]| self.registry.scalar(name, &Vec::from_iter(parts.iter().map(Part::argument)));
         let found = match find(&parts) {
             Ok(found) => found,
@@ -189,7 +201,8 @@ impl Compiler<'_> {
         };
         // The function CONCAT ignores a null, but the standard operator does not.
         let is_strict = matches!(expression, Expression::Binary { operator: Operator::Concatenate, .. })
-            && self.mode().is_latest_pull();
+            && self.mode().is_latest_pull()
+            && !self.mode().is_postgres();
         let (sql_type, node) = self.matched(name, found, parts, is_strict)?;
         Ok(Typed::new(expression, sql_type, node))
     }
@@ -262,14 +275,20 @@ impl Compiler<'_> {
                 .ok_or_else(|| TypeError::UnknownResult(name.to_owned()))?,
         };
         let returns = super::compiler::bounded(returns)?;
+        // A function that ksqlDB has returns its timestamps in milliseconds.
+        let has_milliseconds = self.mode().is_postgres() && returns == SqlType::Timestamp;
+        let own = arguments.types.iter().find(|own| own.is_timestamp());
+        let returns = if has_milliseconds { own.unwrap_or(&returns).in_standard_sql() } else { returns };
         let body = match self.mode().rules {
-            Rules::Version1Standard if name == "ROUND" => round_away_from_zero,
             rules if rules.is_version_1() => version_1_body(&canonical(name), count).unwrap_or(found.overload.body),
             _ => found.overload.body,
         };
-        let checker = self.checker.filter(|_| ORDERING.contains(&canonical(name).as_str()));
-        let checks = checker.map(|checker| Arc::clone(&checker.checks));
+        let checks = self.checks.filter(|_| ORDERING.contains(&canonical(name).as_str())).cloned();
         let node = arguments.call(body, found.overload.takes_null && !is_strict, returns.clone(), checks);
+        let node = match standard_conversion(&SqlType::Timestamp, &returns).filter(|_| has_milliseconds) {
+            Some(convert) => Box::new(move |context: &Context<'_>| convert(&node(context)?)),
+            None => node,
+        };
         Ok((returns, node))
     }
 }
@@ -277,13 +296,13 @@ impl Compiler<'_> {
 /// A decimal without digits has those of the first decimal among the arguments.
 fn result_type(result: &Pattern, variables: &Variables, arguments: &[SqlType]) -> Option<SqlType> {
     match result {
-        Pattern::Decimal => arguments.iter().find(|argument| matches!(argument, SqlType::Decimal { .. })).cloned(),
+        Pattern::Decimal => arguments.iter().find(|argument| argument.is_decimal()).cloned(),
         _ => result.resolve(variables),
     }
 }
 
 impl Arguments {
-    /// Adds an argument, converted to the type of its parameter. One that is a call or a field is null if it fails.
+    /// Adds an argument, converted to the type of its parameter. In ksqlDB, a call or a field is null if it fails.
     fn push(
         &mut self,
         typed: Typed<'_>,
@@ -294,13 +313,21 @@ impl Arguments {
         let is_forgiving = matches!(typed.shape.expression, Expression::Call { .. } | Expression::Field(..));
         let wanted = match typed.sql_type() {
             Some(own) if parameter.has_variables() => own.clone(),
+            Some(SqlType::String) if conversions.is_postgres && *parameter == Pattern::Simple(SqlType::Timestamp) => {
+                SqlType::TimestampTz
+            }
             Some(own) => parameter.converted(own),
+            None if conversions.is_postgres && *parameter == Pattern::Decimal => SqlType::Numeric,
             // Nobody looks at the digits of null.
             None => parameter.resolve(variables).unwrap_or(SqlType::String),
         };
         let is_converted = typed.sql_type().is_some_and(|own| *own != wanted);
         let node = typed.converted_by(&wanted, conversions)?;
-        self.nodes.push(if is_forgiving || is_converted { forgiving(node) } else { node });
+        self.nodes.push(if (is_forgiving || is_converted) && !conversions.is_postgres {
+            forgiving(node)
+        } else {
+            node
+        });
         self.types.push(wanted);
         Ok(())
     }

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive};
 
-use super::{decimal, to_text};
+use super::{decimal, standard_conversion, to_text};
 use crate::functions::{FunctionError, limit};
 use crate::time::{parse_date, parse_time, parse_timestamp};
 use crate::types::{Field, SqlType};
@@ -22,7 +22,11 @@ pub fn conversion(from: &SqlType, to: &SqlType) -> Option<Conversion> {
     if from == to {
         return Some(Box::new(|value| Ok(value.clone())));
     }
+    if !from.is_of_ksqldb() || !to.is_of_ksqldb() {
+        return standard_conversion(from, to);
+    }
     let convert: Conversion = match (from, to) {
+        (_, SqlType::Integer | SqlType::Bigint) if from.is_number() => integer(from.clone(), to.clone(), false),
         (SqlType::Integer | SqlType::Bigint | SqlType::Double | SqlType::Decimal { .. }, _) if to.is_number() => {
             number(to)?
         }
@@ -47,12 +51,7 @@ pub fn conversion(from: &SqlType, to: &SqlType) -> Option<Conversion> {
             Value::Date(day) => Ok(Value::Timestamp(i64::from(*day) * DAY_MS)),
             _ => Err(unfit(value)),
         }),
-        (SqlType::Array(from), SqlType::Array(to)) => array(conversion(from, to)?),
-        (SqlType::Map(from_key, from_value), SqlType::Map(to_key, to_value)) => {
-            map(conversion(from_key, to_key)?, conversion(from_value, to_value)?)
-        }
-        (SqlType::Struct(from), SqlType::Struct(to)) => structure(from, to)?,
-        _ => return None,
+        _ => of_parts(from, to, conversion)?,
     };
     Some(Box::new(move |value| if value.is_null() { Ok(Value::Null) } else { limit::made(convert(value)?) }))
 }
@@ -61,21 +60,44 @@ fn unfit(value: &Value) -> FunctionError {
     FunctionError(format!("The value {value:?} does not match the type of its column"))
 }
 
-/// From numbers. Integers keep their low bits, and doubles saturate.
+/// Finds the conversion between two types.
+type Find = fn(&SqlType, &SqlType) -> Option<Conversion>;
+
+/// Converts the parts of an array, a map or a struct that is not null.
+pub(super) fn of_parts(from: &SqlType, to: &SqlType, find: Find) -> Option<Conversion> {
+    match (from, to) {
+        (SqlType::Array(from), SqlType::Array(to)) => Some(array(find(from, to)?)),
+        (SqlType::Map(from_key, from_value), SqlType::Map(to_key, to_value)) => {
+            Some(map(find(from_key, to_key)?, find(from_value, to_value)?))
+        }
+        (SqlType::Struct(from), SqlType::Struct(to)) => structure(from, to, find),
+        _ => None,
+    }
+}
+
+/// From a number to an integer type, which must hold it. A fraction is rounded or truncated.
+pub(super) fn integer(from: SqlType, to: SqlType, rounds: bool) -> Conversion {
+    Box::new(move |value| {
+        let whole = match value {
+            Value::Integer(number) => Some((*number).into()),
+            Value::Bigint(number) => Some(*number),
+            Value::Double(number) if rounds => number.round_ties_even().to_i64(),
+            Value::Double(number) => number.to_i64(),
+            Value::Decimal(number) if rounds => number.with_scale_round(0, RoundingMode::HalfUp).to_i64(),
+            Value::Decimal(number) => number.to_i64(),
+            _ => return Ok(Value::Null),
+        };
+        let converted = match to {
+            SqlType::Integer => whole.and_then(|whole| whole.to_i32()).map(Value::Integer),
+            _ => whole.map(Value::Bigint),
+        };
+        converted.ok_or_else(|| FunctionError(format!("{} overflows {to}", to_text(value, &from))))
+    })
+}
+
+/// From a number to a `DOUBLE` or a `DECIMAL`.
 fn number(to: &SqlType) -> Option<Conversion> {
     Some(match *to {
-        SqlType::Integer => Box::new(|value| match value {
-            Value::Bigint(value) => Ok(Value::Integer(*value as i32)),
-            Value::Double(value) => Ok(Value::Integer(*value as i32)),
-            Value::Decimal(value) => Ok(Value::Integer(low_bits(value) as i32)),
-            _ => Err(unfit(value)),
-        }),
-        SqlType::Bigint => Box::new(|value| match value {
-            Value::Integer(value) => Ok(Value::Bigint((*value).into())),
-            Value::Double(value) => Ok(Value::Bigint(*value as i64)),
-            Value::Decimal(value) => Ok(Value::Bigint(low_bits(value))),
-            _ => Err(unfit(value)),
-        }),
         SqlType::Double => Box::new(|value| match value {
             Value::Integer(value) => Ok(Value::Double((*value).into())),
             Value::Bigint(value) => Ok(Value::Double(*value as f64)),
@@ -94,13 +116,6 @@ fn number(to: &SqlType) -> Option<Conversion> {
         }),
         _ => return None,
     })
-}
-
-/// The low 64 bits of the digits before the point.
-fn low_bits(value: &BigDecimal) -> i64 {
-    let whole = value.with_scale(0).into_bigint_and_exponent().0;
-    let bits = whole.iter_u64_digits().next().unwrap_or(0) as i64;
-    if whole.sign() == bigdecimal::num_bigint::Sign::Minus { bits.wrapping_neg() } else { bits }
 }
 
 /// A double with so many digits.
@@ -160,7 +175,7 @@ pub(super) fn is_short_for(text: &str, wanted: bool) -> bool {
     !text.is_empty() && words.into_iter().any(begins)
 }
 
-fn array(element: Conversion) -> Conversion {
+pub(super) fn array(element: Conversion) -> Conversion {
     Box::new(move |value| match value {
         Value::Array(elements) => Ok(Value::Array(elements.iter().map(&element).collect::<Result<_, _>>()?)),
         _ => Err(unfit(value)),
@@ -179,13 +194,13 @@ fn map(key: Conversion, value: Conversion) -> Conversion {
 }
 
 /// Fields with a common name are converted. Fields that the old struct does not have are null.
-fn structure(from: &[Field], to: &[Field]) -> Option<Conversion> {
+fn structure(from: &[Field], to: &[Field], find: Find) -> Option<Conversion> {
     let mut fields = Vec::with_capacity(to.len());
     for field in to {
         let source = from.iter().position(|source| source.name == field.name);
         let source = source.and_then(|index| Some((index, from.get(index)?)));
         fields.push(match source {
-            Some((index, source)) => Some((index, conversion(&source.sql_type, &field.sql_type)?)),
+            Some((index, source)) => Some((index, find(&source.sql_type, &field.sql_type)?)),
             None => None,
         });
     }

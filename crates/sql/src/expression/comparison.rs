@@ -4,11 +4,13 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::cast::{Conversion, conversion};
-use super::decimal;
+use super::compiler::Typed;
 use super::mode::Mode;
+use super::postgres::compared_type;
+use super::{comparison_key, decimal, standard_conversion};
 use crate::ast::Operator;
 use crate::functions::{FunctionError, Rules, decimal_of};
-use crate::time::Interval;
+use crate::time::{Interval, checked_timestamp, microseconds};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -20,6 +22,8 @@ pub(super) struct Comparison {
     right: Option<Conversion>,
     /// Structs with other fields are never equal.
     is_hopeless: bool,
+    /// Whether NaN equals itself, and is greater than all numbers.
+    orders_nan: bool,
 }
 
 /// ksqlDB's name of an operator that compares, for errors.
@@ -50,7 +54,12 @@ impl Comparison {
         let common = match (left, right) {
             (Double, Decimal { .. }) | (Decimal { .. }, Double) if mode.is_standard() => Double,
             (Decimal { .. }, _) | (_, Decimal { .. }) if left.is_number() && right.is_number() => {
-                return Some(Self { left: to_decimal(left), right: to_decimal(right), is_hopeless: false });
+                return Some(Self {
+                    left: to_decimal(left),
+                    right: to_decimal(right),
+                    is_hopeless: false,
+                    orders_nan: false,
+                });
             }
             _ if left.is_number() && right.is_number() => {
                 if [left, right].contains(&&Double) {
@@ -65,7 +74,7 @@ impl Comparison {
             (Timestamp, Date | Timestamp | String) | (Date | String, Timestamp) => Timestamp,
             (Date, Date | String) | (String, Date) => Date,
             (Boolean, Boolean) | (Array(_), Array(_)) | (Map(..), Map(..)) if is_equality => {
-                return Some(Self { left: None, right: None, is_hopeless: false });
+                return Some(Self { left: None, right: None, is_hopeless: false, orders_nan: false });
             }
             (Struct(_), Struct(_))
                 if left == right
@@ -75,34 +84,68 @@ impl Comparison {
                 let length = |value: &Value| {
                     Ok(Interval::of(value).map_or(Value::Null, |interval| Value::Bigint(interval.nominal_ms())))
                 };
-                return Some(Self { left: Some(Box::new(length)), right: Some(Box::new(length)), is_hopeless: false });
+                return Some(Self {
+                    left: Some(Box::new(length)),
+                    right: Some(Box::new(length)),
+                    is_hopeless: false,
+                    orders_nan: false,
+                });
             }
             (Struct(_), Struct(_)) if is_equality => {
-                return Some(Self { left: None, right: None, is_hopeless: left != right });
+                return Some(Self { left: None, right: None, is_hopeless: left != right, orders_nan: false });
             }
             _ => return None,
         };
         debug_assert!(left.is_number() || is_time(&common) || left == right, "other types are not converted");
         let convert = |from: &SqlType| (*from != common).then(|| mode.conversions().between(from, &common)).flatten();
-        Some(Self { left: convert(left), right: convert(right), is_hopeless: false })
+        Some(Self { left: convert(left), right: convert(right), is_hopeless: false, orders_nan: false })
+    }
+
+    /// The comparison of PostgreSQL, unless it does not compare the operands.
+    pub(super) fn standard(operator: Operator, left: &Typed<'_>, right: &Typed<'_>) -> Option<Self> {
+        let common = compared_type(left, right)?;
+        let orders =
+            matches!(operator, Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual);
+        if orders && matches!(common, SqlType::Map(..) | SqlType::Struct(_)) && !Interval::is_type(&common) {
+            return None;
+        }
+        let common = if common.is_decimal() { SqlType::Numeric } else { common };
+        let side = |typed: &Typed<'_>| {
+            let convert: Option<Conversion> = match typed.sql_type() {
+                Some(SqlType::Bigint) if common.is_timestamp() => {
+                    Some(Box::new(|ms| Ok(checked_timestamp(microseconds(ms))?)))
+                }
+                Some(own) if *own != common && !(own.is_decimal() && common.is_decimal()) => {
+                    Some(standard_conversion(own, &common)?)
+                }
+                _ => None,
+            };
+            Some(match (convert, comparison_key(&common).filter(|_| common != SqlType::Double)) {
+                (Some(convert), Some(key)) => Some(Box::new(move |value: &Value| key(&convert(value)?)) as Conversion),
+                (convert, key) => convert.or(key),
+            })
+        };
+        Some(Self { left: side(left)?, right: side(right)?, is_hopeless: false, orders_nan: true })
     }
 
     /// Converts a right side that is the same for all rows. One that cannot be converted stays, and fails with each
     /// row.
-    pub(super) fn settle_right(&mut self, value: &Value) -> Option<Value> {
-        let settled = self.right.as_ref()?(value).ok()?;
+    pub(super) fn settle_right(&mut self, value: &Value) -> Result<Value, FunctionError> {
+        let settled = comparable(&self.right, value)?.into_owned();
         self.right = None;
-        Some(settled)
+        Ok(settled)
     }
 
-    /// The order of two values. Not a number has none.
+    /// The order of two values. In ksqlDB, NaN has none.
     pub(super) fn order(&self, left: &Value, right: &Value) -> Result<Option<Ordering>, FunctionError> {
         if self.is_hopeless {
             return Ok(None);
         }
         let (left, right) = (comparable(&self.left, left)?, comparable(&self.right, right)?);
         Ok(match (left.as_ref(), right.as_ref()) {
-            (Value::Double(left), Value::Double(right)) => left.partial_cmp(right),
+            (Value::Double(left), Value::Double(right)) => {
+                left.partial_cmp(right).or_else(|| self.orders_nan.then(|| left.is_nan().cmp(&right.is_nan())))
+            }
             (left, right) => Some(left.cmp(right)),
         })
     }

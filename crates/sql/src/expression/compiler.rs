@@ -1,7 +1,9 @@
 //! [`Compiler`]: settles the names and types of an expression and its parts.
 
+use std::sync::Arc;
+
 use super::arithmetic::arithmetic;
-use super::checks::Checker;
+use super::checks::ValueChecks;
 use super::coercion::Shape;
 use super::error::TypeError;
 use super::mode::Mode;
@@ -14,11 +16,16 @@ use crate::functions::{FunctionError, Registry, Rules, WITHOUT_PARENTHESES};
 use crate::types::SqlType;
 use crate::value::Value;
 
+/// The shape of a converted part. It must not be that of a literal, whose value would be read with the new type.
+pub(super) static OPAQUE: Expression = Expression::Star;
+const NEGATIVE_SUBSCRIPT: &str = "A negative subscript counts from the end in ksqlDB, but yields null in PostgreSQL. \
+                                  Write a[ARRAY_LENGTH(a)] for the last element";
+
 /// Compiles the parts of one expression.
 pub(super) struct Compiler<'a> {
     scope: &'a dyn Scope,
     pub(super) registry: &'a Registry,
-    pub(super) checker: Option<&'a Checker>,
+    pub(super) checks: Option<&'a Arc<ValueChecks>>,
     /// The parameters of the lambdas around the part, the innermost last.
     lambdas: Vec<Vec<(String, SqlType)>>,
 }
@@ -65,8 +72,7 @@ impl<'e> Typed<'e> {
     /// The same part with another type, if there is one.
     pub(super) fn coerced(self, to: Option<&SqlType>) -> Result<Self, TypeError> {
         let Some(to) = to else { return Ok(self) };
-        // The shape must not be that of a literal, whose value would be read with the new type.
-        static OPAQUE: Expression = Expression::Star;
+
         Ok(Self::new(&OPAQUE, to.clone(), self.converted(to)?))
     }
 
@@ -92,20 +98,25 @@ pub(super) fn bounded(sql_type: SqlType) -> Result<SqlType, TypeError> {
 }
 
 impl<'a> Compiler<'a> {
-    pub(super) fn new(scope: &'a dyn Scope, registry: &'a Registry, checker: Option<&'a Checker>) -> Self {
-        Self { scope, registry, checker, lambdas: Vec::new() }
+    pub(super) fn new(scope: &'a dyn Scope, registry: &'a Registry, checks: Option<&'a Arc<ValueChecks>>) -> Self {
+        Self { scope, registry, checks, lambdas: Vec::new() }
     }
 
     pub(super) fn mode(&self) -> Mode {
         let rules = self.registry.rules();
-        let is_analytic = matches!(rules, Rules::Standard | Rules::Version1Standard) || self.scope.is_analytic();
+        let is_analytic = matches!(rules, Rules::StoredTopicView | Rules::Standard) || self.scope.is_analytic();
         Mode { rules, is_analytic, is_in_lambda: !self.lambdas.is_empty() }
+    }
+
+    /// The compiler for a call with an argument whose type ksqlDB lacks.
+    pub(super) fn with_standard_rules(&self) -> Self {
+        Self { registry: self.registry.with_rules(Rules::Standard), lambdas: self.lambdas.clone(), ..*self }
     }
 
     /// The compiler for the body of a lambda.
     pub(super) fn within_lambda(&self, parameters: Vec<(String, SqlType)>) -> Self {
         let lambdas = self.lambdas.iter().cloned().chain([parameters]).collect();
-        Self { scope: self.scope, registry: self.registry, checker: self.checker, lambdas }
+        Self { scope: self.scope, registry: self.registry, checks: self.checks, lambdas }
     }
 
     /// Each arm only passes a result on: expressions are nested, and a frame of this function has to be small.
@@ -126,6 +137,7 @@ impl<'a> Compiler<'a> {
             Expression::Map(entries) => self.map(expression, entries),
             Expression::Struct(fields) => self.structure(expression, fields),
             Expression::Star | Expression::Lambda { .. } | Expression::Unit(_) => misplaced(expression),
+            Expression::Aggregate(_) | Expression::Over(_) | Expression::Subquery(_) => misplaced(expression),
             Expression::Not(_)
             | Expression::Between { .. }
             | Expression::In { .. }
@@ -144,14 +156,21 @@ impl<'a> Compiler<'a> {
         let (mut left, mode) = (self.compile(first)?, self.mode());
         for (expression, operator, right) in links.into_iter().rev() {
             let right = self.compile(right)?;
+            let is_standard = mode.is_postgres() || left.has_standard_type() || right.has_standard_type();
             left = match operator {
+                Operator::Add | Operator::Subtract | Operator::Multiply | Operator::Divide | Operator::Modulo
+                    if is_standard =>
+                {
+                    self.standard_arithmetic(expression, operator, left, right)
+                }
+                Operator::Concatenate if mode.is_postgres() => self.concatenation(expression, left, right),
                 Operator::Add | Operator::Subtract | Operator::Multiply | Operator::Divide
                     if left.is_temporal() || right.is_temporal() =>
                 {
                     temporal::arithmetic(expression, operator, left, right)
                 }
                 Operator::Add | Operator::Subtract | Operator::Multiply | Operator::Divide | Operator::Modulo => {
-                    arithmetic(expression, operator, left, right, mode, self.checker)
+                    arithmetic(expression, operator, left, right, mode)
                 }
                 // Unlike CONCAT, `+` does not ignore a null.
                 Operator::Concatenate
@@ -159,11 +178,11 @@ impl<'a> Compiler<'a> {
                         && left.sql_type().is_some_and(|own| *own == SqlType::String || is_printable(own)) =>
                 {
                     let text = Some(&SqlType::String);
-                    arithmetic(expression, Operator::Add, left.coerced(text)?, right.coerced(text)?, mode, None)
+                    arithmetic(expression, Operator::Add, left.coerced(text)?, right.coerced(text)?, mode)
                 }
                 Operator::Concatenate => self.call_with(expression, "CONCAT", vec![left.into(), right.into()]),
                 Operator::And | Operator::Or => logical(expression, operator == Operator::And, left, right, mode),
-                _ => compare(expression, operator, left, right, mode, self.checker),
+                _ => compare(expression, operator, left, right, mode, self.checks),
             }?;
         }
         Ok(left)
@@ -210,15 +229,22 @@ impl<'a> Compiler<'a> {
         let base_type = base.sql_type().cloned();
         let (sql_type, node): (SqlType, Node) = match &base_type {
             Some(SqlType::Array(element)) => {
+                let is_postgres = self.mode().is_postgres();
+                let index = if is_postgres && index.sql_type().is_none_or(SqlType::is_number) {
+                    index.cast_to(&SqlType::Bigint)?
+                } else {
+                    index
+                };
                 if !matches!(index.sql_type(), Some(SqlType::Integer | SqlType::Bigint)) {
                     return Err(TypeError::Index { base: SqlType::Array(element.clone()), index: index.type_name() });
                 }
                 let (base, index) = (base.node, index.converted(&SqlType::Bigint)?);
                 let allows_null = self.mode().allows_null() && !self.mode().is_version_1();
                 let node: Node = Box::new(move |context| match (base(context)?, index(context)?) {
-                    (Value::Array(elements), Value::Bigint(index)) => {
-                        Ok(element_at(&elements, index).cloned().unwrap_or(Value::Null))
-                    }
+                    (Value::Array(elements), Value::Bigint(index)) => match element_at(&elements, index) {
+                        Some(_) if is_postgres && index < 0 => Err(FunctionError::new(NEGATIVE_SUBSCRIPT)),
+                        found => Ok(found.cloned().unwrap_or(Value::Null)),
+                    },
                     (Value::Null, _) => Ok(Value::Null),
                     _ if allows_null => Ok(Value::Null),
                     _ => Err(FunctionError::new("The subscript of an array is null")),
@@ -248,8 +274,15 @@ impl<'a> Compiler<'a> {
         sql_type: &SqlType,
         conversions: Conversions,
     ) -> Result<Typed<'e>, TypeError> {
-        let node = self.compile(value)?.before_cast(sql_type).converted_by(sql_type, conversions)?;
-        Ok(Typed::new(expression, sql_type.clone(), super::node::forgiving(node)))
+        let (mode, to) = (self.mode(), self.mode().named_type(sql_type));
+        let node = match value {
+            Expression::Array(none) if mode.is_postgres() && none.is_empty() && matches!(to, SqlType::Array(_)) => {
+                constant(Value::Array([].into()))
+            }
+            _ if mode.is_postgres() => self.compile(value)?.cast_to(&to)?.node,
+            _ => mode.forgiving(self.compile(value)?.before_cast(&to).converted_by(&to, conversions)?),
+        };
+        Ok(Typed::new(expression, to, node))
     }
 
     /// Only an error of the conversion becomes null, not one of its operand.
@@ -259,6 +292,7 @@ impl<'a> Compiler<'a> {
         value: &Expression,
         to: &SqlType,
     ) -> Result<Typed<'e>, TypeError> {
+        let to = &self.mode().named_type(to);
         let Typed { shape, node } = self.compile(value)?.before_cast(to);
         let from = shape.sql_type.unwrap_or_else(|| to.clone());
         let convert = self
@@ -276,7 +310,9 @@ impl<'a> Compiler<'a> {
 
 /// Whether a concatenation converts the type to a string.
 pub(super) fn is_printable(sql_type: &SqlType) -> bool {
-    sql_type.is_number() || matches!(sql_type, SqlType::Boolean | SqlType::Date | SqlType::Time | SqlType::Timestamp)
+    sql_type.is_number()
+        || matches!(sql_type, SqlType::Boolean | SqlType::Date | SqlType::Time)
+        || sql_type.is_timestamp()
 }
 
 fn misplaced<T>(expression: &Expression) -> Result<T, TypeError> {
@@ -317,6 +353,7 @@ fn type_of_literal(value: &Value) -> Option<SqlType> {
         Value::Time(_) => SqlType::Time,
         Value::Date(_) => SqlType::Date,
         Value::Timestamp(_) => SqlType::Timestamp,
+        Value::Micros(_) => SqlType::TimestampMicros,
         Value::Null | Value::Array(_) | Value::Map(_) | Value::Struct(_) => return None,
     })
 }

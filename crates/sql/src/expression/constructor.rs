@@ -1,9 +1,10 @@
-//! `ARRAY[…]`, `MAP(…)` and `STRUCT(…)`. An element that fails is null.
+//! `ARRAY[…]`, `MAP(…)` and `STRUCT(…)`. In ksqlDB, an element that fails is null.
 
 use super::coercion::{Shape, common_type};
 use super::compiler::{Compiler, Typed, bounded};
 use super::error::TypeError;
-use super::node::{Node, forgiving};
+use super::node::Node;
+use super::postgres::common_of;
 use crate::ast::Expression;
 use crate::functions::{FunctionError, limit};
 use crate::types::SqlType;
@@ -19,10 +20,18 @@ struct Elements<'e> {
 impl Compiler<'_> {
     fn elements<'e>(&self, elements: impl Iterator<Item = &'e Expression>) -> Result<Elements<'e>, TypeError> {
         let typed = elements.map(|element| self.compile(element)).collect::<Result<Vec<_>, _>>()?;
-        let sql_type = common_type(typed.iter().map(|element| &element.shape))?;
+        let (mode, of_ksqldb) = (self.mode(), common_type(typed.iter().map(|element| &element.shape)));
+        let is_standard = mode.is_postgres() || typed.iter().any(Typed::has_standard_type);
+        let sql_type = match is_standard.then(|| common_of(&typed)) {
+            None => of_ksqldb?,
+            // Structs with different fields have a common type only in ksqlDB.
+            Some(Err(_)) if matches!(of_ksqldb, Ok(Some(SqlType::Struct(_)))) => of_ksqldb?,
+            Some(common) => Some(common?),
+        };
         let shapes = typed.iter().map(|element| element.shape.clone()).collect();
         let convert = |element: Typed<'e>| match &sql_type {
-            Some(sql_type) => element.converted(sql_type).map(forgiving),
+            Some(sql_type) if is_standard => element.cast_to(sql_type).map(|cast| mode.forgiving(cast.node)),
+            Some(sql_type) => element.converted(sql_type).map(|node| mode.forgiving(node)),
             None => Ok(element.node),
         };
         let nodes = typed.into_iter().map(convert).collect::<Result<_, _>>()?;
@@ -82,7 +91,7 @@ impl Compiler<'_> {
             }
             types.push((name.clone(), typed.sql_type().cloned().ok_or(TypeError::UntypedNull)?));
             parts.push(typed.shape);
-            nodes.push(forgiving(typed.node));
+            nodes.push(self.mode().forgiving(typed.node));
         }
         let node: Node = Box::new(move |context| {
             limit::made(Value::Struct(nodes.iter().map(|field| field(context)).collect::<Result<_, _>>()?))

@@ -1,7 +1,7 @@
 //! The arithmetic of `DECIMAL`: the digits of results, and numbers that fit them.
 
 use bigdecimal::num_bigint::{BigInt, Sign};
-use bigdecimal::{BigDecimal, RoundingMode};
+use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive};
 
 use crate::ast::Operator;
 use crate::functions::{FunctionError, decimal_of};
@@ -9,6 +9,10 @@ use crate::types::SqlType;
 
 /// A quotient has at least so many digits after the point.
 const LEAST_QUOTIENT_SCALE: u32 = 6;
+/// The maximum precision of a `DECIMAL`, and the maximum scale of a quotient.
+pub(crate) const MAX_PRECISION: u32 = 1_000;
+/// The maximum number of digits of a `NUMERIC`, and its maximum scale. Its text is shorter than [`MAX_TEXT`].
+const MAX_DIGITS: u64 = 4_000;
 /// How long the text of a number is at most.
 const MAX_TEXT: usize = 10_000;
 
@@ -92,6 +96,37 @@ pub(crate) fn divide(left: &BigDecimal, right: &BigDecimal, scale: u32) -> Resul
     let power = |exponent: i64| BigInt::from(10).pow(u32::try_from(exponent).unwrap_or(0));
     let (dividend, divisor) = (dividend * power(shift), divisor * power(-shift));
     Ok(BigDecimal::new(dividend / divisor, i64::from(scale) + 1).with_scale_round(scale.into(), RoundingMode::HalfUp))
+}
+
+/// A number as a value of `NUMERIC`, whose scale is never negative. One with too many digits is an error.
+pub(crate) fn numeric(number: BigDecimal) -> Result<BigDecimal, FunctionError> {
+    let (digits, scale) = number.as_bigint_and_scale();
+    // A decimal digit holds more than three bits. Counting the digits takes much longer.
+    let is_long =
+        || (scale < 0 || digits.bits() > 3 * MAX_DIGITS) && number.digits() + scale.min(0).unsigned_abs() > MAX_DIGITS;
+    if scale.unsigned_abs() > MAX_DIGITS || is_long() {
+        return Err(FunctionError(format!("A NUMERIC has at most {MAX_DIGITS} digits")));
+    }
+    Ok(if scale < 0 { number.with_scale(0) } else { number })
+}
+
+/// The exponent and the value of a number's first digit in base 10,000, from which PostgreSQL derives scales.
+pub(crate) fn leading_group(number: &BigDecimal) -> (i64, u32) {
+    let (digits, scale) = number.as_bigint_and_scale();
+    if digits.sign() == Sign::NoSign {
+        return (0, 0);
+    }
+    let weight = (number.digits() as i64 - scale - 1).div_euclid(4);
+    let group = BigDecimal::new(digits.magnitude().clone().into(), scale + 4 * weight).with_scale(0);
+    (weight, group.to_u32().unwrap_or(0))
+}
+
+/// A quotient with PostgreSQL's scale: at least 16 significant digits, and at least the scales of the operands.
+pub(crate) fn numeric_quotient(left: &BigDecimal, right: &BigDecimal) -> Result<BigDecimal, FunctionError> {
+    let ((left_weight, left_group), (right_weight, right_group)) = (leading_group(left), leading_group(right));
+    let weight = left_weight - right_weight - i64::from(left_group <= right_group);
+    let scale = (16 - 4 * weight).max(left.fractional_digit_count()).max(right.fractional_digit_count());
+    numeric(divide(left, right, scale.clamp(0, MAX_PRECISION.into()) as u32)?)
 }
 
 /// The number with the fewest digits that a double stands for.

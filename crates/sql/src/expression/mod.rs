@@ -11,7 +11,8 @@
 //! * An error makes the expression null. It ends earlier at a `CAST`, at an element of a constructor, and at an
 //!   argument that is a call or a field: that part is null.
 //!
-//! The [`Registry`] carries the rules of the statement, which differ for older stored queries and for pull queries.
+//! The [`Registry`] carries the rules of the statement, which differ for older stored queries. Under the rules of
+//! standard SQL, `postgres` replaces most operators and conversions, and every error fails the whole expression.
 
 mod arithmetic;
 mod call;
@@ -26,6 +27,7 @@ mod error;
 mod like;
 mod mode;
 mod node;
+mod postgres;
 mod predicate;
 mod standard;
 mod temporal;
@@ -37,18 +39,20 @@ mod text_order;
 use std::fmt;
 use std::sync::Arc;
 
+pub(crate) use arithmetic::overflow;
 pub use cast::{Conversion, conversion};
+pub(crate) use checks::COMPARED_AS_TEXT;
 #[doc(hidden)]
 pub use checks::ValueChecks;
-pub(crate) use checks::{COMPARED_AS_TEXT, DIGITS_DROPPED};
 pub use error::TypeError;
+pub(crate) use postgres::{comparison_key, standard_conversion, standard_text};
 pub use text::to_text;
 
 use crate::ast::Expression;
 use crate::functions::{FunctionError, Registry, limit};
 use crate::types::SqlType;
 use crate::value::Value;
-use checks::Checker;
+
 use compiler::Compiler;
 use node::{Context, Node};
 
@@ -57,7 +61,7 @@ pub trait Scope {
     /// The place of a column in the row, and its type. `source` is the name or alias before the point.
     fn column(&self, source: Option<&str>, name: &str) -> Option<(usize, SqlType)>;
 
-    /// Whether overflow is an error, and operands of mixed types are converted instead of refused.
+    /// Whether operands of mixed types are converted instead of refused.
     #[doc(hidden)]
     fn is_analytic(&self) -> bool {
         false
@@ -89,8 +93,8 @@ impl fmt::Debug for Compiled {
 /// Settles the names and types of an expression. Aggregate functions and table functions are computed elsewhere, and
 /// are errors here.
 pub fn compile(expression: &Expression, scope: &dyn Scope, registry: &Registry) -> Result<Compiled, TypeError> {
-    let checker = scope.value_checks().map(|checks| Checker::new(checks, expression));
-    let typed = Compiler::new(scope, registry, checker.as_ref()).compile(expression)?;
+    let checks = scope.value_checks();
+    let typed = Compiler::new(scope, registry, checks.as_ref()).compile(expression)?;
     let column = match expression {
         Expression::Column { source, name } => scope.column(source.as_deref(), name).map(|(place, _)| place),
         _ => None,
@@ -105,8 +109,8 @@ pub fn compile_table_function(
     scope: &dyn Scope,
     registry: &Registry,
 ) -> Result<Compiled, TypeError> {
-    let checker = scope.value_checks().map(|checks| Checker::new(checks, expression));
-    let (sql_type, node) = Compiler::new(scope, registry, checker.as_ref()).table_function(expression)?;
+    let checks = scope.value_checks();
+    let (sql_type, node) = Compiler::new(scope, registry, checks.as_ref()).table_function(expression)?;
     Ok(Compiled { written: Some(SqlType::array(sql_type.clone())), sql_type: Some(sql_type), node, column: None })
 }
 

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use super::checks::{Checker, ValueChecks};
+use super::checks::ValueChecks;
 use super::coercion::common_type;
 use super::comparison::{self, Comparison};
+use super::comparison_key;
 use super::compiler::{Compiler, Typed};
 use super::error::TypeError;
 use super::like::Pattern;
 use super::mode::Mode;
 use super::node::{Node, constant, truth};
+use super::postgres::common_of;
 use super::standard::{Conversions, common_number};
 use crate::ast::{Expression, Operator};
 use crate::functions::FunctionError;
@@ -41,7 +43,7 @@ impl Compiler<'_> {
     }
 
     fn not(&self, value: &Expression) -> Result<Node, TypeError> {
-        let value = operand(self.compile(value)?, &SqlType::Boolean)?;
+        let value = operand(self.compile(value)?, &SqlType::Boolean, self.mode())?;
         let mode = self.mode();
         Ok(Box::new(move |context| Ok(boolean(truth(&value, context, mode.allows_null())?.map(|value| !value)))))
     }
@@ -49,7 +51,7 @@ impl Compiler<'_> {
     fn between(&self, value: &Expression, low: &Expression, high: &Expression) -> Result<Node, TypeError> {
         let value = self.compile(value)?;
         let mode = self.mode();
-        let checks = text_checks(self.checker, Operator::Less, [&value]);
+        let checks = text_checks(self.checks, Operator::Less, [&value]);
         let (least, low) = comparison(Operator::GreaterOrEqual, &value, self.compile(low)?, mode)?;
         let (greatest, high) = comparison(Operator::LessOrEqual, &value, self.compile(high)?, mode)?;
         let value = value.node;
@@ -79,20 +81,32 @@ impl Compiler<'_> {
         let unknown = if self.mode().has_standard_nulls() { None } else { Some(false) };
         let list = list.iter().filter(|element| !is_null(element)).map(|element| self.compile(element));
         let list = list.collect::<Result<Vec<_>, _>>()?;
-        let Some(common) = common_type([&value].into_iter().chain(&list).map(|typed| &typed.shape))? else {
-            return Ok(constant(boolean(unknown)));
+        let is_standard = self.mode().is_postgres() || [&value].into_iter().chain(&list).any(Typed::has_standard_type);
+        let all = [&value].into_iter().chain(&list);
+        let common = if is_standard { Some(common_of(all)?) } else { common_type(all.map(|typed| &typed.shape))? };
+        let Some(common) = common else { return Ok(constant(boolean(unknown))) };
+        let common = if is_standard && common.is_decimal() { SqlType::Numeric } else { common };
+        let key = comparison_key(&common).filter(|_| is_standard).map(Arc::new);
+        let convert = |typed: Typed<'_>| {
+            let node = if is_standard { typed.cast_to(&common)?.node } else { typed.converted(&common)? };
+            Ok::<Node, TypeError>(match key.clone() {
+                Some(key) => Box::new(move |context| key(&node(context)?)),
+                None => node,
+            })
         };
-        let checks = list.iter().find_map(|element| text_checks(self.checker, Operator::Equal, [&value, element]));
+        let conversions = Conversions { is_postgres: is_standard, ..self.mode().conversions() };
+        let checks = list.iter().find_map(|element| text_checks(self.checks, Operator::Equal, [&value, element]));
         let literals = list.iter().filter_map(Typed::literal);
         let times = BTreeMap::from_iter(literals.filter_map(|literal| Some((time_in(literal)?, literal.clone()))));
-        let value = value.converted(&common)?;
+        let value = convert(value)?;
         let (mut constants, mut others) = (HashSet::new(), Vec::new());
         for element in list {
-            match element.literal().map(|literal| converted(&element, literal, &common, self.mode().conversions())) {
+            match element.literal().map(|literal| converted(&element, literal, &common, conversions)) {
                 Some(literal) => {
-                    constants.insert(literal?);
+                    let literal = literal?;
+                    constants.insert(key.as_ref().and_then(|key| key(&literal).ok()).unwrap_or(literal));
                 }
-                None => others.push(element.converted(&common)?),
+                None => others.push(convert(element)?),
             }
         }
         Ok(Box::new(move |context| {
@@ -121,8 +135,9 @@ impl Compiler<'_> {
     }
 
     fn like(&self, value: &Expression, pattern: &Expression, escape: Option<char>) -> Result<Node, TypeError> {
-        let value = operand(self.compile(value)?, &SqlType::String)?;
+        let value = operand(self.compile(value)?, &SqlType::String, self.mode())?;
         let mode = self.mode();
+        let escape = escape.or(mode.is_postgres().then_some('\\'));
         let missing = move || {
             if mode.allows_null() { Ok(Value::Null) } else { Err(FunctionError::new("An operand of LIKE is null")) }
         };
@@ -133,7 +148,7 @@ impl Compiler<'_> {
                 _ => missing(),
             }));
         }
-        let pattern = operand(self.compile(pattern)?, &SqlType::String)?;
+        let pattern = operand(self.compile(pattern)?, &SqlType::String, self.mode())?;
         Ok(Box::new(move |context| match (value(context)?, pattern(context)?) {
             (Value::String(text), Value::String(pattern)) => {
                 Ok(Value::Boolean(Pattern::parse(&pattern, escape)?.matches(&text)))
@@ -157,10 +172,16 @@ impl Compiler<'_> {
             compiled.push((self.condition(operand.as_ref(), condition)?, self.compile(result)?));
         }
         let otherwise = otherwise.map(|otherwise| self.compile(otherwise)).transpose()?;
-        let types = compiled.iter().map(|(_, result)| result).chain(&otherwise).filter_map(Typed::sql_type);
-        let number = common_number(&Vec::from_iter(types)).filter(|_| mode.is_analytic);
+        let results = || compiled.iter().map(|(_, result)| result).chain(&otherwise);
+        let is_standard = mode.is_postgres() || results().any(Typed::has_standard_type);
+        let standard = is_standard.then(|| common_of(results())).transpose()?;
+        let number = common_number(&Vec::from_iter(results().filter_map(Typed::sql_type))).filter(|_| mode.is_analytic);
+        let coerced = |result| match &standard {
+            Some(common) => Typed::cast_to(result, common),
+            None => result.coerced(number.as_ref()),
+        };
         for (condition, result) in compiled {
-            let result = result.coerced(number.as_ref())?;
+            let result = coerced(result)?;
             match (&common, result.sql_type()) {
                 (None, own) => common = own.cloned(),
                 (Some(common), Some(own)) if common != own => {
@@ -171,7 +192,7 @@ impl Compiler<'_> {
             }
             nodes.push((condition, result.node));
         }
-        let otherwise = otherwise.map(|otherwise| otherwise.coerced(number.as_ref())).transpose()?;
+        let otherwise = otherwise.map(coerced).transpose()?;
         let default = otherwise.as_ref().and_then(Typed::sql_type);
         let sql_type = match (common, default) {
             (Some(expected), Some(actual)) if expected != *actual => {
@@ -206,10 +227,11 @@ impl Compiler<'_> {
     fn condition(&self, operand: Option<&Typed<'_>>, condition: &Expression) -> Result<Condition, TypeError> {
         let typed = self.compile(condition)?;
         if let Some(operand) = operand {
-            let checks = text_checks(self.checker, Operator::Equal, [operand, &typed]);
+            let checks = text_checks(self.checks, Operator::Equal, [operand, &typed]);
             let (comparison, value) = comparison(Operator::Equal, operand, typed, self.mode())?;
             return Ok(Condition::Equal(comparison, value, checks));
         }
+        let typed = typed.resolved(&SqlType::Boolean, self.mode())?;
         if typed.sql_type() == Some(&SqlType::Boolean) {
             return Ok(Condition::True(typed.node));
         }
@@ -218,7 +240,8 @@ impl Compiler<'_> {
 }
 
 /// A part that has to be of a type.
-fn operand(typed: Typed<'_>, sql_type: &SqlType) -> Result<Node, TypeError> {
+fn operand(typed: Typed<'_>, sql_type: &SqlType, mode: Mode) -> Result<Node, TypeError> {
+    let typed = typed.resolved(sql_type, mode)?;
     if typed.sql_type() == Some(sql_type) {
         return Ok(typed.node);
     }
@@ -252,7 +275,7 @@ pub(super) fn logical<'e>(
     right: Typed<'e>,
     mode: Mode,
 ) -> Result<Typed<'e>, TypeError> {
-    let (left, right) = (operand(left, &SqlType::Boolean)?, operand(right, &SqlType::Boolean)?);
+    let (left, right) = (operand(left, &SqlType::Boolean, mode)?, operand(right, &SqlType::Boolean, mode)?);
     let node: Node = Box::new(move |context| {
         connect(is_and, truth(&left, context, mode.allows_null())?, || truth(&right, context, mode.allows_null()))
     });
@@ -266,9 +289,18 @@ pub(super) fn compare<'e>(
     left: Typed<'e>,
     right: Typed<'e>,
     mode: Mode,
-    checker: Option<&Checker>,
+    checks: Option<&Arc<ValueChecks>>,
 ) -> Result<Typed<'e>, TypeError> {
-    let checks = text_checks(checker, operator, [&left, &right]);
+    let checks = text_checks(checks, operator, [&left, &right]);
+    // Only a constant on the right is converted once.
+    let (operator, left, right) = match operator {
+        _ if !mode.is_postgres() || left.literal().is_none() => (operator, left, right),
+        Operator::Less => (Operator::Greater, right, left),
+        Operator::LessOrEqual => (Operator::GreaterOrEqual, right, left),
+        Operator::Greater => (Operator::Less, right, left),
+        Operator::GreaterOrEqual => (Operator::LessOrEqual, right, left),
+        _ => (operator, right, left),
+    };
     let left = adapted(left, &right, mode)?;
     let (comparison, right) = comparison(operator, &left, right, mode)?;
     let left = left.node;
@@ -288,11 +320,11 @@ pub(super) fn compare<'e>(
 /// The checks for a comparison of strings. Equality needs them only for a time or a date, which can be
 /// written in several ways: `'12:00'` is `'12:00:00'`.
 fn text_checks<const N: usize>(
-    checker: Option<&Checker>,
+    checks: Option<&Arc<ValueChecks>>,
     operator: Operator,
     operands: [&Typed<'_>; N],
 ) -> Option<Arc<ValueChecks>> {
-    let checks = &checker?.checks;
+    let checks = checks?;
     let is_text = operands.iter().all(|operand| operand.sql_type() == Some(&SqlType::String));
     let orders =
         matches!(operator, Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual);
@@ -312,6 +344,7 @@ fn adapted<'e>(operand: Typed<'e>, other: &Typed<'_>, mode: Mode) -> Result<Type
     let is_instant = |typed: &Typed<'_>| matches!(typed.sql_type(), Some(SqlType::Date | SqlType::Timestamp));
     let is_number_or_boolean = other.sql_type().is_some_and(|own| own.is_number() || *own == SqlType::Boolean);
     match operand.literal() {
+        _ if mode.is_postgres() => Ok(operand),
         _ if operand.is_time_column() && is_instant(other) => Ok(operand.into_time(SqlType::Timestamp)),
         _ if other.is_time_column() && is_instant(&operand) => Ok(operand.into_time(SqlType::Bigint)),
         Some(Value::String(_)) if mode.is_analytic && is_number_or_boolean => {
@@ -330,20 +363,31 @@ fn comparison(
     mode: Mode,
 ) -> Result<(Comparison, Node), TypeError> {
     let right = adapted(right, left, mode)?;
-    let (Some(left_type), Some(right_type)) = (left.sql_type(), right.sql_type()) else {
-        let name = |typed: &Typed<'_>| typed.sql_type().map_or("NULL", SqlType::base_name);
-        return Err(TypeError::NullComparison {
-            left: name(left),
-            operator: operator.to_string(),
-            right: name(&right),
-        });
+    let is_standard = mode.is_postgres() || left.has_standard_type() || right.has_standard_type();
+    let comparison = match (left.sql_type(), right.sql_type()) {
+        _ if is_standard => Comparison::standard(operator, left, &right),
+        (Some(left), Some(right)) => Comparison::new(operator, left, right, mode),
+        _ => {
+            let name = |typed: &Typed<'_>| typed.sql_type().map_or("NULL", SqlType::base_name);
+            return Err(TypeError::NullComparison {
+                left: name(left),
+                operator: operator.to_string(),
+                right: name(&right),
+            });
+        }
     };
     let side = |typed: &Typed<'_>| format!("{} ({})", typed.shape.expression, typed.type_name());
-    let mut comparison = Comparison::new(operator, left_type, right_type, mode).ok_or_else(|| {
-        TypeError::Comparison { left: side(left), right: side(&right), operator: comparison::name(operator) }
+    let mut comparison = comparison.ok_or_else(|| TypeError::Comparison {
+        left: side(left),
+        right: side(&right),
+        operator: comparison::name(operator),
     })?;
-    let settled = right.literal().and_then(|value| comparison.settle_right(value));
-    Ok((comparison, settled.map_or(right.node, constant)))
+    let right = match right.literal().filter(|value| !value.is_null()).map(|value| comparison.settle_right(value)) {
+        Some(Ok(settled)) => constant(settled),
+        Some(Err(error)) if is_standard => return Err(TypeError::Result(error.0)),
+        _ => right.node,
+    };
+    Ok((comparison, right))
 }
 
 /// When a branch of `CASE` is taken.

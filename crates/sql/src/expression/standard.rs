@@ -1,9 +1,7 @@
 //! Conversions of standard SQL, where ksqlDB wraps around, guesses or refuses.
 
-use bigdecimal::{RoundingMode, ToPrimitive};
-
 use super::cast::{self, Conversion};
-use super::{decimal, to_text};
+use super::{decimal, standard_conversion};
 use crate::functions::FunctionError;
 use crate::time::{iso_date, iso_timestamp};
 use crate::types::SqlType;
@@ -18,9 +16,9 @@ pub(super) struct Conversions {
     pub(super) dates_with_time: bool,
     /// `'1'` is true, and an unknown word is an error instead of false.
     pub(super) standard_booleans: bool,
-    /// A number that does not fit an integer type is an error.
-    pub(super) checks_range: bool,
-    /// With `checks_range`, a fraction is rounded instead of truncated.
+    /// The conversions are those of PostgreSQL, whatever the other fields say.
+    pub(super) is_postgres: bool,
+    /// A fraction is rounded to an integer instead of truncated.
     pub(super) rounds: bool,
 }
 
@@ -29,12 +27,15 @@ impl Conversions {
         iso_timestamps: true,
         dates_with_time: false,
         standard_booleans: true,
-        checks_range: true,
+        is_postgres: false,
         rounds: false,
     };
 
     pub(super) fn between(self, from: &SqlType, to: &SqlType) -> Option<Conversion> {
-        use SqlType::{Bigint, Boolean, Date, Decimal, Double, Integer, String, Timestamp};
+        use SqlType::{Bigint, Boolean, Date, Integer, String, Timestamp};
+        if self.is_postgres {
+            return standard_conversion(from, to);
+        }
         let convert = cast::conversion(from, to)?;
         Some(match (from, to) {
             (String, Timestamp) if self.iso_timestamps => {
@@ -45,28 +46,10 @@ impl Conversions {
                 iso_date(text.get(.."2000-01-01".len())?).map(|day| Ok(Value::Date(day)))
             }),
             (String, Boolean) if self.standard_booleans => parsing(convert, |text| Some(boolean(text))),
-            (Bigint | Double | Decimal { .. }, Integer | Bigint) if self.checks_range => {
-                self.integer(from.clone(), to.clone())
+            (_, Integer | Bigint) if from.is_number() && from != to => {
+                cast::integer(from.clone(), to.clone(), self.rounds)
             }
             _ => convert,
-        })
-    }
-
-    fn integer(self, from: SqlType, to: SqlType) -> Conversion {
-        Box::new(move |value| {
-            let whole = match value {
-                Value::Bigint(number) => Some(*number),
-                Value::Double(number) if self.rounds => number.round_ties_even().to_i64(),
-                Value::Double(number) => number.to_i64(),
-                Value::Decimal(number) if self.rounds => number.with_scale_round(0, RoundingMode::HalfUp).to_i64(),
-                Value::Decimal(number) => number.to_i64(),
-                _ => return Ok(Value::Null),
-            };
-            let converted = match to {
-                SqlType::Integer => whole.and_then(|whole| whole.to_i32()).map(Value::Integer),
-                _ => whole.map(Value::Bigint),
-            };
-            converted.ok_or_else(|| FunctionError(format!("{} overflows {to}", to_text(value, &from))))
         })
     }
 }

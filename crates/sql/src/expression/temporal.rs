@@ -14,13 +14,22 @@ use crate::value::Value;
 /// `None` if the result is out of range.
 type Compute = fn(&Value, &Value, Operator) -> Option<Value>;
 
+fn is_time(sql_type: &SqlType) -> bool {
+    matches!(sql_type, SqlType::Date | SqlType::Time) || sql_type.is_timestamp()
+}
+
 impl Typed<'_> {
     pub(super) fn is_interval(&self) -> bool {
-        self.sql_type() == Some(&Interval::sql_type())
+        self.sql_type().is_some_and(Interval::is_type)
     }
 
     pub(super) fn is_temporal(&self) -> bool {
-        matches!(self.sql_type(), Some(SqlType::Date | SqlType::Time | SqlType::Timestamp)) || self.is_interval()
+        self.sql_type().is_some_and(is_time) || self.is_interval()
+    }
+
+    /// The name of the type in an error of arithmetic.
+    pub(super) fn temporal_name(&self) -> &'static str {
+        if self.is_interval() { "INTERVAL" } else { self.sql_type().map_or("NULL", SqlType::base_name) }
     }
 
     /// Whether it is `ROWTIME` or a window bound, which are timestamps with the type `BIGINT`.
@@ -31,8 +40,7 @@ impl Typed<'_> {
 
     /// Lets a time column be cast like a timestamp.
     pub(super) fn before_cast(self, to: &SqlType) -> Self {
-        let is_temporal = matches!(to, SqlType::Date | SqlType::Time | SqlType::Timestamp);
-        if is_temporal && self.is_time_column() { self.into_time(SqlType::Timestamp) } else { self }
+        if is_time(to) && self.is_time_column() { self.into_time(SqlType::Timestamp) } else { self }
     }
 
     /// Converts a date, a timestamp or a time column to `TIMESTAMP`, or to `BIGINT` milliseconds.
@@ -107,10 +115,7 @@ pub(super) fn arithmetic<'e>(
     left: Typed<'e>,
     right: Typed<'e>,
 ) -> Result<Typed<'e>, TypeError> {
-    let name = |typed: &Typed<'_>| {
-        if typed.is_interval() { "INTERVAL" } else { typed.sql_type().map_or("NULL", SqlType::base_name) }
-    };
-    let names = (name(&left), name(&right));
+    let names = (left.temporal_name(), right.temporal_name());
     let [mut left, mut right] =
         [left, right].map(|typed| if typed.is_time_column() { typed.into_time(SqlType::Timestamp) } else { typed });
     if matches!(operator, Operator::Add | Operator::Multiply) && operation(&left, operator, &right).is_none() {

@@ -72,7 +72,7 @@ fn arithmetic_has_the_wider_type() {
         ("I + 1", "INTEGER 8"),
         ("I / 2 * 2", "INTEGER 6"),
         ("-I % 4", "INTEGER -3"),
-        ("2147483647 + 1", "INTEGER -2147483648"),
+        ("2147483647 + 1", "error: The result overflows its integer type. CAST an operand to a wider type"),
         ("L + I", "BIGINT 5000000007"),
         ("D * I", "DOUBLE 17.5"),
         ("D / 0", "DOUBLE Infinity"),
@@ -193,9 +193,9 @@ fn casts_print_and_parse_as_java() {
         ("CAST(R AS STRING)", "STRING Struct{NAME=Ada}"),
         ("CAST(D * 10000000 AS STRING)", "STRING 2.5E7"),
         ("CAST(T AS STRING)", "STRING 2025-09-16T14:08:31.275"),
-        ("CAST(L AS INTEGER)", "INTEGER 705032704"),
+        ("CAST(L AS INTEGER)", "INTEGER null"),
         ("CAST(-10.99 AS BIGINT)", "BIGINT -10"),
-        ("CAST(1e300 AS INTEGER)", "INTEGER 2147483647"),
+        ("CAST(1e300 AS INTEGER)", "INTEGER null"),
         ("CAST(I AS DECIMAL(2, 1))", "DECIMAL(2, 1) 7.0"),
         ("CAST(L AS DECIMAL(2, 1))", "DECIMAL(2, 1) null"),
         ("CAST(0.99 AS DECIMAL(2, 1))", "DECIMAL(2, 1) 1.0"),
@@ -301,7 +301,7 @@ fn standard_syntax_has_the_standard_value_except_in_version_1() {
         ("(-2.5)::INT", "INTEGER -3", "INTEGER -2"),
         ("D::INT + (D + 1)::BIGINT", "BIGINT 6", "BIGINT 5"),
         ("TRY_CAST(2.7 AS INT)", "INTEGER 3", "INTEGER 2"),
-        ("L::INT", "INTEGER null", "INTEGER 705032704"),
+        ("L::INT", "INTEGER null", "INTEGER null"),
         ("COALESCE(N + 1, 0)", "INTEGER 0", "error"),
         ("NB OR B", "BOOLEAN true", "error"),
         ("'2026-03-05 23:00:00-05'::DATE", "DATE 2026-03-05", "DATE null"),
@@ -318,7 +318,7 @@ fn standard_syntax_has_the_standard_value_except_in_version_1() {
         ("TO_DATE('20260230', 'YYYYMMDD')", "error", "error"),
         ("TO_TIMESTAMP('5Mar2026 1 pm', 'DDMonYYYY HH AM MI')", "TIMESTAMP 2026-03-05T13:00", "error"),
     ] {
-        for (rules, expected) in [(Rules::Latest, latest), (Rules::Standard, latest), (Rules::Version1, first)] {
+        for (rules, expected) in [(Rules::Latest, latest), (Rules::StoredTopicView, latest), (Rules::Version1, first)] {
             let actual = evaluate_with(text, rules);
             assert!(actual.starts_with(expected), "{text} under {rules:?}: {actual}");
         }

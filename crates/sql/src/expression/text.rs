@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_connect_api::data::java;
 
-use crate::time::{format_date, format_time, format_timestamp};
+use crate::time::{format_date, format_micros, format_time, format_timestamp};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -65,6 +65,7 @@ fn simple(out: &mut String, value: &Value) {
         Value::Time(value) => out.write_str(&format_time(*value)),
         Value::Date(value) => out.write_str(&format_date(*value)),
         Value::Timestamp(value) => out.write_str(&format_timestamp(*value)),
+        Value::Micros(value) => out.write_str(&format_micros(*value)),
         Value::Null | Value::Array(_) | Value::Map(_) | Value::Struct(_) => out.write_str("null"),
     };
     debug_assert!(written.is_ok(), "a string takes everything");

@@ -1,20 +1,36 @@
 //! Decimal numbers that have the digits of their column.
 
 use bigdecimal::num_bigint::Sign;
-use bigdecimal::{BigDecimal, RoundingMode};
+use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive};
 
-/// How long the text of a number is at most.
-const MAX_TEXT: usize = 10_000;
+use crate::expression::decimal;
 
 /// Reads a number such as `-1.50` or `2E+3` for a column.
 pub(super) fn parse(text: &str, precision: u32, scale: u32) -> Result<BigDecimal, String> {
     if let Some(digits) = unscaled(text, precision, scale) {
         return Ok(BigDecimal::new(digits.into(), scale.into()));
     }
-    let is_number =
-        |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'.' | b'e' | b'E' | b'+' | b'-'));
-    let number = Some(text).filter(|text| text.len() <= MAX_TEXT && is_number(text)).and_then(|text| text.parse().ok());
-    fit(&number.ok_or_else(|| "The string is not a decimal number".to_owned())?, precision, scale)
+    fit(&read(text)?, precision, scale)
+}
+
+fn read(text: &str) -> Result<BigDecimal, String> {
+    decimal::parse(text).map_err(|_| "The string is not a decimal number".to_owned())
+}
+
+/// Reads a value of `NUMERIC`, which keeps the scale that it is written with.
+pub(super) fn numeric(text: &str) -> Result<BigDecimal, String> {
+    let scale = text.bytes().rev().position(|byte| byte == b'.').unwrap_or(0) as u32;
+    match unscaled(text, u32::MAX, scale) {
+        Some(digits) => Ok(BigDecimal::new(digits.into(), scale.into())),
+        None => decimal::numeric(read(text)?).map_err(|error| error.0),
+    }
+}
+
+/// A number times a power of ten, rounded down to an integer, and whether that is exact.
+pub(super) fn scaled(text: &str, exponent: u32) -> Option<(i128, bool)> {
+    let number = numeric(text).ok()?;
+    let rounded = number.with_scale_round(exponent.into(), RoundingMode::Floor);
+    Some((rounded.as_bigint_and_scale().0.to_i128()?, rounded == number))
 }
 
 /// The unscaled value of a short number without an exponent, if it fits the column.

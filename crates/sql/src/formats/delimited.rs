@@ -54,7 +54,7 @@ impl Delimited {
                     let _ = write!(line, "{number}");
                 }
                 other => {
-                    if let Some(text) = text::write(other) {
+                    if let Some(text) = text::write(&column.sql_type, other) {
                         self.push(&mut line, &text, place == 0);
                     }
                 }

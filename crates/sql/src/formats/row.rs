@@ -144,6 +144,13 @@ impl RowSerde {
         self.deserialize_with_headers(topic, &[], bytes)
     }
 
+    /// Gives the fields that an older Avro key lacks their defaults.
+    pub(crate) fn add_key_defaults(&mut self) {
+        if let Codec::Connect(connect) = &mut self.codec {
+            connect.has_defaults = true;
+        }
+    }
+
     /// As [`Self::deserialize`], with the record's headers, which can identify the schema.
     pub(crate) fn deserialize_with_headers(
         &self,

@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use ottla_connect_api::data::{DAY_MS, java};
 
 use super::decimal;
-use crate::time::{iso_date, iso_timestamp, parse_time};
+use crate::time::{checked_timestamp, format_micros, iso_date, iso_micros, iso_timestamp, parse_time};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -18,6 +18,13 @@ pub(super) fn parse(sql_type: &SqlType, text: &str) -> Result<Option<Value>, Str
         SqlType::Bigint => text.parse().ok().map(Value::Bigint),
         SqlType::Double => double(text).map(Value::Double),
         SqlType::Decimal { precision, scale } => Some(Value::Decimal(decimal::parse(text, *precision, *scale)?)),
+        SqlType::Numeric => Some(Value::Decimal(decimal::numeric(text)?)),
+        SqlType::TimestampMicros | SqlType::TimestampTz => match iso_micros(text) {
+            Some((local, offset)) => {
+                Some(checked_timestamp(Some(local - offset.unwrap_or(0))).map_err(|error| error.0)?)
+            }
+            None => decimal::scaled(text, 3).map(|(micros, _)| of_milliseconds(micros)).transpose()?,
+        },
         SqlType::String => Some(Value::String(Arc::from(text))),
         SqlType::Bytes => match BASE64_STANDARD.decode(text) {
             Ok(bytes) => Some(Value::Bytes(bytes.into())),
@@ -30,11 +37,25 @@ pub(super) fn parse(sql_type: &SqlType, text: &str) -> Result<Option<Value>, Str
     })
 }
 
-/// Reads an ISO 8601 date, time or timestamp, truncated to milliseconds.
+/// The timestamp of standard SQL for a number without a unit, which counts milliseconds. `micros` is 1,000 times that.
+pub(super) fn of_milliseconds(micros: i128) -> Result<Value, String> {
+    checked_timestamp(micros.try_into().ok()).map_err(|_| {
+        format!(
+            "A number in a TIMESTAMP column counts milliseconds, so {} is not in the years 1 to 9999. It looks like \
+         microseconds or nanoseconds: declare the column as BIGINT, or use a format with schemas",
+            micros / 1_000
+        )
+    })
+}
+
+/// Reads an ISO 8601 date or time, or a timestamp of ksqlDB, which is truncated to milliseconds.
 pub(super) fn iso(sql_type: &SqlType, text: &str) -> Option<Value> {
     match sql_type {
         SqlType::Date => iso_date(text).map(Value::Date),
-        SqlType::Time if text.contains(':') => parse_time(text).ok().map(Value::Time),
+        SqlType::Time if text.contains(':') => {
+            let is_exact = text.bytes().skip("00:00:00.000".len()).all(|digit| digit == b'0');
+            parse_time(text).ok().filter(|_| is_exact).map(Value::Time)
+        }
         SqlType::Timestamp => iso_timestamp(text).map(|(ms, _)| Value::Timestamp(ms)),
         _ => None,
     }
@@ -68,11 +89,13 @@ pub(super) fn double(text: &str) -> Option<f64> {
 }
 
 /// Writes a value without parts as `DELIMITED` has it. `None` for others, and for a null.
-pub(super) fn write(value: &Value) -> Option<String> {
+pub(super) fn write(sql_type: &SqlType, value: &Value) -> Option<String> {
     Some(match value {
+        Value::Micros(micros) if *sql_type == SqlType::TimestampTz => format_micros(*micros) + "Z",
         Value::Boolean(value) => value.to_string(),
         Value::Integer(number) | Value::Time(number) | Value::Date(number) => number.to_string(),
         Value::Bigint(number) | Value::Timestamp(number) => number.to_string(),
+        Value::Micros(micros) => format_micros(*micros),
         Value::Double(number) => java::double(*number),
         Value::Decimal(number) => number.to_plain_string(),
         Value::String(text) => text.as_ref().to_owned(),
@@ -90,7 +113,8 @@ pub(super) fn fits(sql_type: &SqlType, value: &Value) -> bool {
             | (SqlType::Integer, Value::Integer(_))
             | (SqlType::Bigint, Value::Bigint(_))
             | (SqlType::Double, Value::Double(_))
-            | (SqlType::Decimal { .. }, Value::Decimal(_))
+            | (SqlType::Decimal { .. } | SqlType::Numeric, Value::Decimal(_))
+            | (SqlType::TimestampMicros | SqlType::TimestampTz, Value::Micros(_))
             | (SqlType::String, Value::String(_))
             | (SqlType::Bytes, Value::Bytes(_))
             | (SqlType::Time, Value::Time(_))

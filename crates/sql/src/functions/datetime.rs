@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use ottla_env::time::wall_clock_ms;
 
-use super::{Call, Function, FunctionError, Overload};
-use crate::time::{Moment, Pattern, TimeError, Zone};
+use super::{Call, Function, FunctionError, Overload, milliseconds};
+use crate::time::{Moment, Pattern, TimeError, Zone, checked_timestamp};
 use crate::value::Value;
 
 /// Milliseconds of a day.
@@ -156,18 +156,29 @@ fn unix_date(call: &Call<'_>) -> Result<Value, FunctionError> {
 fn unix_timestamp(call: &Call<'_>) -> Result<Value, FunctionError> {
     match call.arguments {
         [] => Ok(Value::Bigint(wall_clock_ms())),
-        [Value::Timestamp(ms)] => Ok(Value::Bigint(*ms)),
+        [time] => milliseconds(time).map(Value::Bigint).ok_or_else(|| call.mismatch()),
         _ => Err(call.mismatch()),
     }
 }
 
 fn convert_tz(call: &Call<'_>) -> Result<Value, FunctionError> {
-    let [Value::Timestamp(timestamp), Value::String(from), Value::String(to)] = call.arguments else {
+    let [timestamp, Value::String(from), Value::String(to)] = call.arguments else {
         return Err(call.mismatch());
     };
     let zone = |id: &str| Zone::parse(id).map_err(|error| FunctionError(format!("Cannot use the time zone: {error}")));
-    let offset = zone(to)?.offset_ms(*timestamp) - zone(from)?.offset_ms(*timestamp);
-    timestamp.checked_add(offset).map(Value::Timestamp).ok_or_else(|| out_of_range("the timestamp"))
+    let ms = milliseconds(timestamp).ok_or_else(|| call.mismatch())?;
+    moved(timestamp, zone(to)?.offset_ms(ms) - zone(from)?.offset_ms(ms))
+}
+
+/// Adds milliseconds to a timestamp.
+fn moved(timestamp: &Value, ms: i64) -> Result<Value, FunctionError> {
+    match timestamp {
+        Value::Micros(micros) => Ok(checked_timestamp(ms.checked_mul(1_000).and_then(|by| micros.checked_add(by)))?),
+        _ => milliseconds(timestamp)
+            .and_then(|own| own.checked_add(ms))
+            .map(Value::Timestamp)
+            .ok_or_else(|| out_of_range("the timestamp")),
+    }
 }
 
 /// Adds a number of units, or subtracts it with a `direction` of -1.
@@ -177,9 +188,7 @@ fn shift(call: &Call<'_>, direction: i64) -> Result<Value, FunctionError> {
     };
     let duration = i64::from(*interval) * unit_ms(unit)? * direction;
     match start {
-        Value::Timestamp(ms) => {
-            ms.checked_add(duration).map(Value::Timestamp).ok_or_else(|| out_of_range("the timestamp"))
-        }
+        Value::Timestamp(_) | Value::Micros(_) => moved(start, duration),
         // As in ksqlDB, the part of a day that is left over is cut off.
         Value::Date(days) => {
             let days = (i64::from(*days) * DAY_MS + duration) / DAY_MS;
@@ -222,6 +231,7 @@ fn format(call: &Call<'_>) -> Result<Value, FunctionError> {
     let text = Zone::parse(zone).and_then(|zone| {
         let moment = match value {
             Value::Timestamp(ms) | Value::Bigint(ms) => Moment::timestamp(*ms, &zone),
+            Value::Micros(micros) => Moment::micros(*micros, &zone),
             Value::Date(days) | Value::Integer(days) => Moment::date(*days),
             Value::Time(ms) => Moment::time(*ms),
             _ => return Err(TimeError(call.mismatch().0)),
@@ -233,7 +243,7 @@ fn format(call: &Call<'_>) -> Result<Value, FunctionError> {
 }
 
 /// Reads a text with a pattern, and in a zone if there is one.
-fn parse(
+pub(super) fn parse(
     call: &Call<'_>,
     kind: &str,
     read: fn(&Pattern, &str, &Zone) -> Result<Value, TimeError>,

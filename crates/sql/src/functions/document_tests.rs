@@ -12,7 +12,8 @@ const INTRODUCTION: &str = "# SQL functions
 
 These functions work in pull, push and persistent queries, unless their description says otherwise.
 Single letters stand for any type, and `...` marks a parameter that can repeat.
-A `TIMESTAMP` parameter also accepts a `DATE` and `ROWTIME`.
+A `TIMESTAMP` parameter also accepts a `TIMESTAMPTZ`, a `DATE` and `ROWTIME`.
+In pull queries and materialized views, a function that PostgreSQL also has returns its types and values instead, and refuses a call whose value would then differ from this page.
 [Standard SQL](../use/standard-sql.md) describes operators, date parts, and the differences from PostgreSQL and DuckDB.
 ";
 

@@ -59,11 +59,6 @@ pub(crate) fn of_row<T>(evaluate: impl FnOnce() -> T) -> T {
     work_memory::scope(evaluate)
 }
 
-/// Renews the budget within [`of_row`], for the next row that a table function yields.
-pub(crate) fn next_row() {
-    keep(LEFT.get().map(|_| WHOLE));
-}
-
 /// Stores what the row has left. The compiler does not inline `LocalKey::set`.
 #[inline]
 fn keep(left: Option<Left>) {
@@ -183,6 +178,10 @@ fn rest_after(value: &Value, sql_type: &SqlType, left: usize) -> Option<usize> {
         (Value::String(text), _) => left.checked_sub(text.len()),
         (Value::Bytes(bytes), _) => left.checked_sub(bytes.len()),
         (Value::Decimal(_), SqlType::Decimal { precision, .. }) => left.checked_sub(*precision as usize),
+        (Value::Decimal(number), _) => {
+            let (digits, scale) = number.as_bigint_and_scale();
+            left.checked_sub((digits.bits() / 3).max(scale.unsigned_abs()) as usize)
+        }
         (Value::Array(elements), SqlType::Array(of)) => {
             elements.iter().try_fold(left, |left, one| placed(left, one, of))
         }

@@ -4,7 +4,7 @@ use bigdecimal::num_bigint::Sign;
 use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive};
 
 use super::{Call, Function, FunctionError, Overload};
-use crate::expression::decimal;
+use crate::expression::{decimal, overflow};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -74,7 +74,7 @@ pub(crate) const SCALARS: &[Function] = &[
     function("RADIANS", "Converts degrees to radians.", &[Overload::new(DOUBLE, |call| double(call, f64::to_radians))]),
     function(
         "ROUND",
-        "Rounds a number, optionally to a given number of decimal places. As in ksqlDB, halves are rounded up, so -2.5 becomes -2.",
+        "Rounds a number, optionally to a given number of decimal places. In push and persistent queries, halves are rounded up, so -2.5 becomes -2.",
         &[
             Overload::new("INTEGER -> BIGINT", |call| rounded(call, true)),
             Overload::new("BIGINT -> BIGINT", |call| rounded(call, true)),
@@ -116,8 +116,8 @@ pub(crate) const SCALARS: &[Function] = &[
     ),
 ];
 
-const DOUBLE: &str = "DOUBLE -> DOUBLE";
-const DOUBLES: &str = "DOUBLE, DOUBLE -> DOUBLE";
+pub(super) const DOUBLE: &str = "DOUBLE -> DOUBLE";
+pub(super) const DOUBLES: &str = "DOUBLE, DOUBLE -> DOUBLE";
 
 fn double(call: &Call<'_>, compute: fn(f64) -> f64) -> Result<Value, FunctionError> {
     match call.arguments {
@@ -137,10 +137,10 @@ fn logarithm(base: f64, value: f64) -> f64 {
     if base <= 0.0 || base == 1.0 { f64::NAN } else { value.ln() / base.ln() }
 }
 
-fn abs(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn abs(call: &Call<'_>) -> Result<Value, FunctionError> {
     Ok(match call.arguments {
-        [Value::Integer(value)] => Value::Integer(value.wrapping_abs()),
-        [Value::Bigint(value)] => Value::Bigint(value.wrapping_abs()),
+        [Value::Integer(value)] => Value::Integer(value.checked_abs().ok_or_else(overflow)?),
+        [Value::Bigint(value)] => Value::Bigint(value.checked_abs().ok_or_else(overflow)?),
         [Value::Decimal(value)] => Value::Decimal(value.abs()),
         [Value::Double(value)] => Value::Double(value.abs()),
         _ => return Err(call.mismatch()),
@@ -179,11 +179,11 @@ fn whole_type(types: &[SqlType]) -> Result<SqlType, FunctionError> {
 }
 
 /// `ROUND`, or else `TRUNC`. As in ksqlDB, halves are rounded toward positive infinity.
-fn rounded(call: &Call<'_>, is_round: bool) -> Result<Value, FunctionError> {
+pub(super) fn rounded(call: &Call<'_>, is_round: bool) -> Result<Value, FunctionError> {
     round_with(call, if is_round { RoundingMode::HalfDown } else { RoundingMode::Down })
 }
 
-/// `ROUND` under [`super::Rules::Version1Standard`].
+/// `ROUND` in standard SQL.
 pub(crate) fn round_away_from_zero(call: &Call<'_>) -> Result<Value, FunctionError> {
     round_with(call, RoundingMode::HalfUp)
 }
@@ -219,7 +219,7 @@ fn round_with(call: &Call<'_>, mode: RoundingMode) -> Result<Value, FunctionErro
 }
 
 /// A number with at most so many digits after the point.
-fn to_digits(value: &BigDecimal, digits: i64, mode: RoundingMode) -> BigDecimal {
+pub(super) fn to_digits(value: &BigDecimal, digits: i64, mode: RoundingMode) -> BigDecimal {
     if digits >= value.fractional_digit_count() {
         return value.clone();
     }

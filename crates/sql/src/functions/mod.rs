@@ -26,10 +26,12 @@ mod mask;
 mod math;
 mod names;
 mod other;
+mod postgres;
 mod regex;
 mod registry;
 mod rules;
 mod signature;
+mod standard_other;
 mod standard_string;
 mod standard_time;
 mod string;
@@ -44,8 +46,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 pub use aggregates::AGGREGATES;
-pub(crate) use aggregates::{CHECKED_SUMS, average};
-pub(crate) use math::round_away_from_zero;
+pub(crate) use aggregates::average;
 pub(crate) use names::{canonical, unknown};
 pub use registry::{CallError, Described, Match, Registry};
 pub(crate) use rules::{EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION, Rules};
@@ -72,6 +73,7 @@ pub const SCALARS: &[&[Function]] = &[
     math::SCALARS,
     other::SCALARS,
     regex::SCALARS,
+    standard_other::SCALARS,
     standard_string::SCALARS,
     standard_time::SCALARS,
     string::SCALARS,

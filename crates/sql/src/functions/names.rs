@@ -4,10 +4,11 @@ use super::{AGGREGATES, SCALARS, TABLES};
 
 /// Names in PostgreSQL or DuckDB, each with the function that has the same meaning.
 #[rustfmt::skip]
-pub(super) const ALIASES: [(&str, &str); 22] = [
+pub(super) const ALIASES: [(&str, &str); 23] = [
     ("CEILING", "CEIL"), ("CHARACTER_LENGTH", "LEN"), ("CHAR_LENGTH", "LEN"),
     ("CURRENT_TIMESTAMP", "NOW"), ("DATEDIFF", "DATE_DIFF"), ("DATEPART", "DATE_PART"), ("DATETRUNC", "DATE_TRUNC"),
-    ("DAYOFMONTH", "DAY"), ("LENGTH", "LEN"), ("LOCALTIMESTAMP", "NOW"), ("LOWER", "LCASE"), ("POW", "POWER"),
+    ("DAYOFMONTH", "DAY"),
+    ("EXTRACT", "DATE_PART"), ("LENGTH", "LEN"), ("LOCALTIMESTAMP", "NOW"), ("LOWER", "LCASE"), ("POW", "POWER"),
     ("QUANTILE_CONT", "PERCENTILE_CONT"), ("QUANTILE_DISC", "PERCENTILE_DISC"), ("REGEXP_MATCHES", "REGEXP_LIKE"),
     ("STRING_SPLIT", "SPLIT"), ("STRLEN", "OCTET_LENGTH"), ("TODAY", "CURRENT_DATE"),
     ("UNNEST", "EXPLODE"), ("UPPER", "UCASE"), ("VARIANCE", "VAR_SAMP"), ("WEEKDAY", "DAYOFWEEK"),
@@ -15,12 +16,11 @@ pub(super) const ALIASES: [(&str, &str); 22] = [
 
 /// Functions of other systems whose nearest equivalent has a dissimilar name.
 #[rustfmt::skip]
-const RELATED: [(&str, &str); 16] = [
+const RELATED: [(&str, &str); 14] = [
     ("AGE", "DATE_DIFF"), ("TIMESTAMPDIFF", "DATE_DIFF"), ("ARRAY_AGG", "COLLECT_LIST"), ("LIST", "COLLECT_LIST"),
     ("GROUP_CONCAT", "STRING_AGG"), ("FIRST", "EARLIEST_BY_OFFSET"), ("ANY_VALUE", "EARLIEST_BY_OFFSET"),
     ("LAST", "LATEST_BY_OFFSET"), ("NVL", "COALESCE"), ("IF", "CASE WHEN"), ("COUNT_IF", "COUNT(*) FILTER (WHERE …)"),
-    ("DATE_FORMAT", "STRFTIME"), ("TIME_BUCKET", "DATE_TRUNC"), ("STRING_TO_ARRAY", "SPLIT"),
-    ("ARRAY_TO_STRING", "ARRAY_JOIN"), ("MEAN", "AVG"),
+    ("DATE_FORMAT", "STRFTIME"), ("TIME_BUCKET", "DATE_TRUNC"), ("MEAN", "AVG"),
 ];
 
 /// The name in uppercase, or the function that it is an alias for.

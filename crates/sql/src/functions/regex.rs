@@ -161,7 +161,7 @@ fn extract_all(call: &Call<'_>) -> Result<Value, FunctionError> {
     })
 }
 
-fn replace(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn replace(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(pattern), Value::String(new)] = call.arguments else {
         return Err(call.mismatch());
     };
@@ -181,7 +181,7 @@ fn like(call: &Call<'_>) -> Result<Value, FunctionError> {
     with_regex(&pattern, text, |regex| Ok(Value::Boolean(regex.find(&**text).map_err(failed)?.is_some())))
 }
 
-fn replace_with_flags(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn replace_with_flags(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(pattern), Value::String(new), Value::String(flags)] = call.arguments else {
         return Err(call.mismatch());
     };
@@ -278,6 +278,23 @@ fn split(call: &Call<'_>) -> Result<Value, FunctionError> {
             parts.pop();
         }
         limit::parts(parts.into_iter().map(limit::part))
+    })
+}
+
+/// An empty match counts only within the text, and not directly after another match.
+pub(super) fn split_like_postgres(call: &Call<'_>) -> Result<Value, FunctionError> {
+    let [Value::String(text), Value::String(pattern)] = call.arguments else { return Err(call.mismatch()) };
+    with_regex(pattern, text, |regex| {
+        let (mut parts, mut start) = (Vec::new(), 0);
+        for found in regex.find_iter(&**text) {
+            let found = found.map_err(failed)?;
+            if found.start() < text.len() && found.end() > start {
+                limit::places(parts.len())?;
+                parts.push(text.get(start..found.start()).unwrap_or_default());
+                start = found.end();
+            }
+        }
+        limit::parts(parts.into_iter().chain(text.get(start..)).map(limit::part))
     })
 }
 

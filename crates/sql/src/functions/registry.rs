@@ -1,11 +1,11 @@
 //! [`Registry`]: finds the overload that a call means, and describes the functions.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::names::{ALIASES, unknown};
-use super::signature::{Argument, Signature, SignatureError, Variables};
-use super::{AGGREGATES, Aggregate, AggregateOverload, Function, Overload, Rules, SCALARS, TABLES};
+use super::signature::{Argument, Pattern, Signature, SignatureError, Variables};
+use super::{AGGREGATES, Aggregate, AggregateOverload, Function, Overload, Rules, SCALARS, TABLES, postgres};
 use crate::ast::cast_target;
 use crate::time::Zone;
 
@@ -20,6 +20,8 @@ pub struct Registry {
     aggregates: Functions<AggregateOverload>,
     zone: Option<Zone>,
     rules: Rules,
+    /// The scalar and table functions that take precedence under [`Rules::Standard`].
+    of_postgres: Arc<[Functions<Overload>; 2]>,
     /// The results of [`Self::with_rules`].
     variants: [OnceLock<Box<Self>>; Rules::ALL.len()],
 }
@@ -97,6 +99,9 @@ impl Registry {
         add_aliases(&mut registry.scalars);
         add_aliases(&mut registry.tables);
         add_aliases(&mut registry.aggregates);
+        let mut scalars = functions(postgres::SCALARS)?;
+        add_aliases(&mut scalars);
+        registry.of_postgres = Arc::new([scalars, functions(postgres::TABLES)?]);
         Ok(registry)
     }
 
@@ -116,6 +121,7 @@ impl Registry {
             aggregates: aggregates.collect::<Result<_, _>>()?,
             zone: None,
             rules: Rules::Latest,
+            of_postgres: Arc::default(),
             variants: Default::default(),
         })
     }
@@ -139,9 +145,26 @@ impl Registry {
                 aggregates: self.aggregates.clone(),
                 zone: self.zone.clone(),
                 rules,
+                of_postgres: Arc::clone(&self.of_postgres),
                 variants: Default::default(),
             })
         })
+    }
+
+    /// The scalar or the table functions in which a name is looked up.
+    fn list(&self, name: &str, is_table: bool) -> &Functions<Overload> {
+        let of_postgres = &self.of_postgres[usize::from(is_table)];
+        match is_table {
+            _ if self.rules == Rules::Standard && of_postgres.contains_key(name.to_uppercase().as_str()) => of_postgres,
+            true => &self.tables,
+            false => &self.scalars,
+        }
+    }
+
+    /// Whether a signature of a scalar function has a parameter.
+    pub(crate) fn takes(&self, name: &str, parameter: &Pattern) -> bool {
+        let entry = self.list(name, false).get(name.to_uppercase().as_str());
+        entry.is_some_and(|entry| entry.overloads.iter().any(|(signature, _)| signature.parameters.contains(parameter)))
     }
 
     pub(crate) fn rules(&self) -> Rules {
@@ -169,7 +192,7 @@ impl Registry {
     /// Whether a table function has the name.
     #[must_use]
     pub fn is_table_function(&self, name: &str) -> bool {
-        self.tables.contains_key(name.to_uppercase().as_str())
+        self.list(name, true).contains_key(name.to_uppercase().as_str())
     }
 
     /// Whether an aggregate function has the name.
@@ -180,17 +203,17 @@ impl Registry {
 
     /// The scalar function that a call means.
     pub fn scalar(&self, name: &str, arguments: &[Argument]) -> Result<Match<'_, Overload>, CallError> {
-        find(&self.scalars, name, arguments, true)
+        find(self.list(name, false), name, arguments, true, self.rules)
     }
 
     /// The table function that a call means. Its signature has the type of a row, its body returns an array of them.
     pub fn table(&self, name: &str, arguments: &[Argument]) -> Result<Match<'_, Overload>, CallError> {
-        find(&self.tables, name, arguments, true)
+        find(self.list(name, true), name, arguments, true, self.rules)
     }
 
     /// The aggregate function that a call means. It converts no arguments.
     pub fn aggregate(&self, name: &str, arguments: &[Argument]) -> Result<Match<'_, AggregateOverload>, CallError> {
-        find(&self.aggregates, name, arguments, false)
+        find(&self.aggregates, name, arguments, false, self.rules)
     }
 
     /// Describes a function.
@@ -225,7 +248,7 @@ impl<O> Entry<O> {
 fn add_aliases<O: Clone>(functions: &mut Functions<O>) {
     for (alias, name) in ALIASES {
         if let Some(entry) = functions.get(name).cloned() {
-            functions.insert(alias, entry);
+            functions.entry(alias).or_insert(entry);
         }
     }
 }
@@ -245,16 +268,18 @@ fn read<O>(
     overloads.iter().map(|overload| Ok((words(overload).parse()?, overload))).collect()
 }
 
-/// Signatures that need no conversion go first, then the more precise ones.
+/// Signatures that need no conversion go first, then the more precise ones. In standard SQL, the first of
+/// equally precise ones is chosen.
 fn find<'a, O>(
     functions: &'a Functions<O>,
     name: &str,
     arguments: &[Argument],
     converts: bool,
+    rules: Rules,
 ) -> Result<Match<'a, O>, CallError> {
     let entry = functions.get(name.to_uppercase().as_str()).ok_or_else(|| CallError::Unknown(name.to_owned()))?;
     let accepting = |with_conversion| {
-        let overloads = entry.overloads.iter().filter_map(|(signature, overload)| {
+        let overloads = entry.overloads.iter().rev().filter_map(|(signature, overload)| {
             let variables = signature.accept(arguments, with_conversion)?;
             Some(Match { signature, overload: *overload, variables })
         });
@@ -275,7 +300,9 @@ fn find<'a, O>(
         }
         return Err(CallError::Mismatch { arguments, alternatives, name });
     };
-    if found.last().is_some_and(|next| next.signature.precision() == best.signature.precision()) {
+    if rules != Rules::Standard
+        && found.last().is_some_and(|next| next.signature.precision() == best.signature.precision())
+    {
         return Err(CallError::Ambiguous { arguments: arguments(), alternatives: entry.alternatives(&name), name });
     }
     Ok(best)

@@ -8,28 +8,28 @@ pub(crate) const EXPRESSION_VERSION: &str = "ottla.sql.expression.version";
 pub(crate) const FIRST_VERSION: &str = "1";
 pub(crate) const LATEST_VERSION: &str = "2";
 
-/// Materialized views run with `Pull` or `Standard`, and retract a row by computing it again. A change of a result
-/// under these rules therefore needs a new `PLAN_VERSION`.
+/// A materialized view retracts a row by computing it again. A change of a result under the rules of a view therefore
+/// needs a new `PLAN_VERSION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rules {
     /// A null operand is an error, `::` means `CAST`, and `TO_DATE` parses like `STRPTIME`.
     Version1,
-    /// For the scans of version 1 that ksqlDB lacks. Like [`Self::Standard`], but with the times and the `::` of
-    /// version 1, and `ROUND` rounds halves away from zero.
-    Version1Standard,
     /// For push and persistent queries. ksqlDB's syntax has ksqlDB's values. Other syntax, and null operands on which
     /// ksqlDB fails, follow standard SQL.
     Latest,
-    /// For pull queries of streams and tables: comparisons with null, `||` and aggregates also follow standard SQL.
-    Pull,
-    /// For a topic without a stream or table, which ksqlDB cannot query: `CAST`, decimal scales and division by zero
-    /// also follow standard SQL.
+    /// For a materialized view with a plan of version 1: comparisons with null, `||` and aggregates also follow
+    /// standard SQL.
+    StoredView,
+    /// For such a view of a topic without a stream or table: `CAST`, decimal scales and division by zero also follow
+    /// standard SQL.
+    StoredTopicView,
+    /// For pull queries and materialized views: the results and types of PostgreSQL.
     Standard,
 }
 
 impl Rules {
     pub(crate) const ALL: [Self; 5] =
-        [Self::Version1, Self::Version1Standard, Self::Latest, Self::Pull, Self::Standard];
+        [Self::Version1, Self::Latest, Self::StoredView, Self::StoredTopicView, Self::Standard];
 
     /// The rules for push and persistent queries.
     pub(crate) fn of(properties: &BTreeMap<String, String>) -> Self {
@@ -37,23 +37,8 @@ impl Rules {
         if is_first { Self::Version1 } else { Self::Latest }
     }
 
-    /// The rules of the same version for a pull query that only filters and projects a stream or a materialized table,
-    /// or that looks up keys of a topic.
-    pub(crate) fn for_plain_pull(self, is_topic: bool) -> Self {
-        if self.is_version_1() { Self::Version1 } else { self.for_analytic_pull(is_topic) }
-    }
-
-    /// The rules of the same version for any other pull query.
-    pub(crate) fn for_analytic_pull(self, is_topic: bool) -> Self {
-        match (self.is_version_1(), is_topic) {
-            (true, _) => Self::Version1Standard,
-            (false, true) => Self::Standard,
-            (false, false) => Self::Pull,
-        }
-    }
-
     pub(crate) fn is_version_1(self) -> bool {
-        matches!(self, Self::Version1 | Self::Version1Standard)
+        self == Self::Version1
     }
 
     pub(crate) fn is_version(text: &str) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::time::Span;
 use crate::types::SqlType;
 
 /// What the variables of a signature stand for in a call.
@@ -36,7 +37,7 @@ impl fmt::Display for Argument {
 /// The type of a parameter or of a result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pattern {
-    /// A type without parts, and not a decimal.
+    /// A type without parts, or the interval of standard SQL. `TIMESTAMP` stands for all timestamps.
     Simple(SqlType),
     /// A decimal with any digits.
     Decimal,
@@ -60,6 +61,7 @@ pub enum Pattern {
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Simple(SqlType::Struct(_)) => f.write_str("interval"),
             Self::Simple(sql_type) => sql_type.fmt(f),
             Self::Decimal => f.write_str("DECIMAL"),
             Self::Any => f.write_str("ANY"),
@@ -110,7 +112,8 @@ impl Pattern {
     #[must_use]
     pub fn takes(&self, actual: &SqlType, with_conversion: bool) -> bool {
         match (self, actual) {
-            (Self::Any | Self::Variable(_), _) | (Self::Decimal, SqlType::Decimal { .. }) => true,
+            (Self::Any | Self::Variable(_), _) | (Self::Decimal, SqlType::Decimal { .. } | SqlType::Numeric) => true,
+            (Self::Simple(SqlType::Timestamp), _) if actual.is_timestamp() => true,
             (Self::Decimal, SqlType::Integer | SqlType::Bigint) => with_conversion,
             (Self::Simple(wanted), _) => wanted == actual || with_conversion && converts(actual, wanted),
             (Self::Array(element), SqlType::Array(actual)) => element.takes(actual, with_conversion),
@@ -131,6 +134,7 @@ impl Pattern {
     #[must_use]
     pub fn converted(&self, actual: &SqlType) -> SqlType {
         match (self, actual) {
+            (Self::Simple(SqlType::Timestamp), _) if actual.is_timestamp() => actual.clone(),
             (Self::Simple(wanted), _) => wanted.clone(),
             (Self::Decimal, _) => decimal_of(actual).unwrap_or_else(|| actual.clone()),
             (Self::Array(element), SqlType::Array(actual)) => SqlType::array(element.converted(actual)),
@@ -174,7 +178,7 @@ pub(crate) fn decimal_of(sql_type: &SqlType) -> Option<SqlType> {
 fn converts(from: &SqlType, to: &SqlType) -> bool {
     match from {
         SqlType::Integer => matches!(to, SqlType::Bigint | SqlType::Double),
-        SqlType::Bigint | SqlType::Decimal { .. } => matches!(to, SqlType::Double),
+        SqlType::Bigint | SqlType::Decimal { .. } | SqlType::Numeric => matches!(to, SqlType::Double),
         SqlType::String => matches!(to, SqlType::Time | SqlType::Date | SqlType::Timestamp | SqlType::Bytes),
         _ => false,
     }
@@ -324,6 +328,9 @@ impl<'a> Reader<'a> {
             "TIME" => Pattern::Simple(SqlType::Time),
             "DATE" => Pattern::Simple(SqlType::Date),
             "TIMESTAMP" => Pattern::Simple(SqlType::Timestamp),
+            "TIMESTAMPTZ" => Pattern::Simple(SqlType::TimestampTz),
+            "NUMERIC" => Pattern::Simple(SqlType::Numeric),
+            "INTERVAL" => Pattern::Simple(Span::sql_type()),
             "DECIMAL" => Pattern::Decimal,
             "ANY" => Pattern::Any,
             "INTERVALUNIT" => Pattern::Unit,

@@ -111,7 +111,7 @@ pub(crate) fn fold_case(text: &str) -> String {
     text.chars().filter_map(|c| c.to_lowercase().next()).collect()
 }
 
-fn text<'a>(call: &Call<'a>, index: usize) -> Result<&'a str, FunctionError> {
+pub(super) fn text<'a>(call: &Call<'a>, index: usize) -> Result<&'a str, FunctionError> {
     if let Some(Value::String(text)) = call.arguments.get(index) { Ok(text) } else { Err(call.mismatch()) }
 }
 
@@ -153,7 +153,7 @@ fn substr(call: &Call<'_>) -> Result<Value, FunctionError> {
     })
 }
 
-fn split_part(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn split_part(call: &Call<'_>) -> Result<Value, FunctionError> {
     let (whole, delimiter, position) = (text(call, 0)?, text(call, 1)?, number(call, 2)?);
     let parts = || whole.splitn(if delimiter.is_empty() { 1 } else { usize::MAX }, delimiter);
     let index = if position < 0 { parts().count() as i128 + position } else { position - 1 };

@@ -4,7 +4,9 @@ use ottla_env::time::wall_clock_ms;
 
 use super::datetime::function;
 use super::{Body, Call, Function, FunctionError, Overload};
-use crate::time::{DAY_MS, Day, Interval, Part, Template, TimeError, iso_timestamp, time_of_day};
+use crate::time::{
+    DAY_MS, Day, Interval, Part, Template, TimeError, checked_timestamp, iso_timestamp, microseconds, time_of_day,
+};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -189,6 +191,7 @@ pub(crate) fn check_constants(name: &str, constants: &[Option<&str>]) -> Result<
 pub(crate) fn milliseconds(value: &Value) -> Option<i64> {
     match value {
         Value::Timestamp(ms) | Value::Bigint(ms) => Some(*ms),
+        Value::Micros(micros) => Some(micros.div_euclid(1_000)),
         Value::Date(days) => Some(i64::from(*days) * DAY_MS),
         Value::Time(ms) => Some((*ms).into()),
         _ => None,
@@ -212,6 +215,15 @@ fn result(call: &Call<'_>, ms: i64) -> Result<Value, FunctionError> {
     Ok(time_of_type(ms, call.returns).ok_or_else(TimeError::out_of_range)?)
 }
 
+/// As [`result`], without losing the microseconds of a timestamp of standard SQL.
+fn exact_result(call: &Call<'_>, micros: i64) -> Result<Value, FunctionError> {
+    if call.returns.is_of_ksqldb() {
+        result(call, micros.div_euclid(1_000))
+    } else {
+        Ok(checked_timestamp(Some(micros))?)
+    }
+}
+
 /// The last string among the arguments.
 fn format<'a>(call: &Call<'a>) -> Result<&'a str, FunctionError> {
     let string = |value: &'a Value| if let Value::String(text) = value { Some(&**text) } else { None };
@@ -223,7 +235,7 @@ fn part(call: &Call<'_>) -> Result<Part, FunctionError> {
 }
 
 /// The time of day or the timestamp that a string contains.
-fn time_in(text: &str) -> Result<Value, FunctionError> {
+pub(super) fn time_in(text: &str) -> Result<Value, FunctionError> {
     let time = time_of_day(text.trim()).and_then(|ms| time_of_type(ms, &SqlType::Time));
     time.or_else(|| iso_timestamp(text.trim()).map(|(ms, _)| Value::Timestamp(ms)))
         .ok_or_else(|| FunctionError(format!("'{text:.100}' is neither a time of day nor an ISO 8601 timestamp")))
@@ -267,18 +279,18 @@ fn make_date(call: &Call<'_>) -> Result<Value, FunctionError> {
 }
 
 fn print(call: &Call<'_>, template: Result<Template, TimeError>) -> Result<Value, FunctionError> {
-    let ms = call.arguments.iter().find_map(milliseconds).ok_or_else(|| call.mismatch())?;
-    Ok(Value::string(template?.print(ms)?))
+    let micros = call.arguments.iter().find_map(microseconds).ok_or_else(TimeError::out_of_range)?;
+    Ok(Value::string(template?.print(micros)?))
 }
 
 fn parse(call: &Call<'_>, template: fn(&str) -> Result<Template, TimeError>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(format)] = call.arguments else { return Err(call.mismatch()) };
-    result(call, template(format)?.parse(text)?)
+    exact_result(call, template(format)?.parse(text)?)
 }
 
-fn parse_leniently(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn parse_leniently(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(format)] = call.arguments else { return Err(call.mismatch()) };
-    result(call, Template::postgresql(format)?.parse_leniently(text)?)
+    exact_result(call, Template::postgresql(format)?.parse_leniently(text)?)
 }
 
 fn interval_of_units(call: &Call<'_>) -> Result<Value, FunctionError> {

@@ -148,7 +148,7 @@ pub(super) fn count(count: usize) -> Value {
     Value::Integer(i32::try_from(count).unwrap_or(i32::MAX))
 }
 
-fn character(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn character(call: &Call<'_>) -> Result<Value, FunctionError> {
     Ok(match call.arguments {
         [Value::Integer(code)] => {
             let character = u32::try_from(*code).ok().and_then(char::from_u32);
@@ -270,7 +270,7 @@ fn length(call: &Call<'_>) -> Result<Value, FunctionError> {
     }
 }
 
-fn pad(call: &Call<'_>, is_left: bool) -> Result<Value, FunctionError> {
+pub(super) fn pad(call: &Call<'_>, is_left: bool) -> Result<Value, FunctionError> {
     let [input, Value::Integer(wanted), padding] = call.arguments else { return Err(call.mismatch()) };
     let Ok(wanted) = usize::try_from(*wanted) else { return Ok(Value::Null) };
     limit::bytes(wanted)?;
@@ -294,7 +294,7 @@ fn pad(call: &Call<'_>, is_left: bool) -> Result<Value, FunctionError> {
     }
 }
 
-fn replace(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn replace(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(old), Value::String(new)] = call.arguments else {
         return Err(call.mismatch());
     };
@@ -354,7 +354,7 @@ fn split_to_map(call: &Call<'_>) -> Result<Value, FunctionError> {
     Ok(Value::map(limit::collected(entries.map(|(key, value)| Ok((limit::part(key)?, limit::part(value)?))))?))
 }
 
-fn substring(call: &Call<'_>) -> Result<Value, FunctionError> {
+pub(super) fn substring(call: &Call<'_>) -> Result<Value, FunctionError> {
     let (input, position, wanted) = match call.arguments {
         [input, Value::Integer(position)] => (input, *position, i32::MAX),
         [input, Value::Integer(position), Value::Integer(wanted)] => (input, *position, *wanted),

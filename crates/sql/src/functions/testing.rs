@@ -17,6 +17,7 @@ pub(super) fn type_of(value: &Value) -> SqlType {
         Value::Time(_) => SqlType::Time,
         Value::Date(_) => SqlType::Date,
         Value::Timestamp(_) => SqlType::Timestamp,
+        Value::Micros(_) => SqlType::TimestampMicros,
         Value::Array(values) => SqlType::array(values.first().map_or(SqlType::String, type_of)),
         Value::Map(entries) => {
             let (key, value) =

@@ -5,7 +5,7 @@ mod text;
 use ottla_connect_api::data::java;
 pub(crate) use text::{Text, append};
 
-use crate::time::{format_date, format_time, format_timestamp};
+use crate::time::{format_date, format_micros, format_time, format_timestamp};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -33,6 +33,7 @@ pub(crate) fn write(value: &Value, sql_type: &SqlType, order: Order, text: &mut 
         Value::Time(value) => text.string(&format_time(*value)),
         Value::Date(value) => text.string(&format_date(*value)),
         Value::Timestamp(value) => text.string(&format_timestamp(*value)),
+        Value::Micros(value) => text.string(&format_micros(*value)),
         Value::Array(elements) => {
             let of = if let SqlType::Array(of) = sql_type { of } else { sql_type };
             text.list(["[", "]"], elements.iter(), |element, text| write(element, of, order, text));
@@ -73,7 +74,12 @@ fn structure(values: &[Value], sql_type: &SqlType, order: Order, text: &mut Text
 fn is_string(value: &Value) -> bool {
     match value {
         Value::Double(value) => !value.is_finite(),
-        Value::String(_) | Value::Bytes(_) | Value::Time(_) | Value::Date(_) | Value::Timestamp(_) => true,
+        Value::String(_)
+        | Value::Bytes(_)
+        | Value::Time(_)
+        | Value::Date(_)
+        | Value::Timestamp(_)
+        | Value::Micros(_) => true,
         _ => false,
     }
 }

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use super::error::{EXPRESSION, NAME, OPERATOR};
 use super::lexer::Kind;
 use super::literal::unquoted;
-use super::standard::{binary, like_ignoring_case};
+use super::standard::{binary, call, like_ignoring_case};
 use super::variables::Replacement;
 use super::{ParseError, Parser, Result, words};
-use crate::ast::relational::Marker;
-use crate::ast::{DISTINCT, Expression, Operator, TimeUnit};
+use crate::ast::relational::{AggregateCall, Usage};
+use crate::ast::{Expression, Operator, TimeUnit};
 use crate::time::{format_timestamp, iso_date, iso_timestamp, parse_time};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -113,7 +113,8 @@ impl Parser<'_> {
                 let (result, is_predicate) = self.word_predicate(left)?;
                 left = result;
                 if is_predicate {
-                    greatest = Level::And;
+                    // In PostgreSQL, `IS` can also follow a comparison.
+                    greatest = if self.is_standard && self.is(0, "IS") { Level::Predicate } else { Level::And };
                     continue;
                 }
             }
@@ -122,16 +123,26 @@ impl Parser<'_> {
                 greatest = Level::Concatenate;
                 continue;
             }
+            if fits(Level::Concatenate) && self.is_json_operator() {
+                left = self.json_path(left, |parser| parser.operation(Level::Add))?;
+                greatest = Level::Concatenate;
+                continue;
+            }
             let next = OPERATORS.into_iter().find(|(text, _, level)| fits(*level) && self.is(0, text));
             let Some((_, operator, level)) = next else { break };
             self.advance();
+            if level == Level::Predicate && self.is_quantifier() {
+                (left, greatest) = (self.quantified(left, operator)?, Level::And);
+                continue;
+            }
             let right = match level {
                 // The stronger of two equal levels is the one on the left.
                 Level::Multiply => self.signed()?,
                 _ => self.nested(|parser| parser.operation(level.above()))?,
             };
             left = Expression::Binary { operator, left: Box::new(left), right: Box::new(right) };
-            greatest = if level == Level::Predicate { Level::And } else { level };
+            let ends_predicates = level == Level::Predicate && !(self.is_standard && self.is(0, "IS"));
+            greatest = if ends_predicates { Level::And } else { level };
         }
         self.expected.push(OPERATOR);
         Ok(left)
@@ -175,8 +186,8 @@ impl Parser<'_> {
 
     /// What stands after `IN`.
     fn in_predicate(&mut self, value: Box<Expression>) -> Result<Expression> {
-        if self.parts.is_some() && self.is(0, "(") && self.encloses_query() {
-            return self.marked_subquery(Marker::In, Some(*value));
+        if self.encloses_query(0) {
+            return self.subquery(Usage::Any(*value, Operator::Equal));
         }
         self.want("(")?;
         let list = self.list(Self::expression)?;
@@ -214,7 +225,8 @@ impl Parser<'_> {
     /// An expression with its signs. The minus of a number belongs to the number.
     fn signed(&mut self) -> Result<Expression> {
         let is_minus = self.is(0, "-");
-        if (is_minus && !self.is_number()) || self.is(0, "+") {
+        let is_separate = self.is_standard && (self.peek(1).kind == Kind::Float || self.is(2, "::"));
+        if (is_minus && (!self.is_number() || is_separate)) || self.is(0, "+") {
             self.advance();
             let value = Box::new(self.nested(Self::signed)?);
             return Ok(Expression::Sign { is_minus, value });
@@ -234,12 +246,15 @@ impl Parser<'_> {
                 let index = Box::new(self.value_expression()?);
                 self.want("]")?;
                 base = Expression::Subscript(Box::new(base), index);
-            } else if self.is_field_operator() && !self.is(1, "*") {
+            } else if self.is_field_operator() && !self.is(1, "*") && !self.is_json_operator() {
                 self.take_field_operator()?;
                 base = Expression::Field(Box::new(base), self.name()?);
             } else if self.is(0, "::") {
                 self.advance();
-                base = self.cast_of(base).map(Expression::with_double_colon)?;
+                base = self.cast_of(base)?;
+                base = if self.is_standard { base } else { base.with_double_colon() };
+            } else if self.is_standard && self.take_all(&["AT", "TIME", "ZONE"]) {
+                base = call("TIMEZONE", [self.primary()?, base]);
             } else {
                 self.depth = depth;
                 self.operand_start = start;
@@ -250,24 +265,24 @@ impl Parser<'_> {
 
     /// An expression without operators.
     fn primary(&mut self) -> Result<Expression> {
+        if let Some(number) = self.exact_number() {
+            return Ok(number);
+        }
         if let Some(value) = self.literal_if()? {
             return Ok(Expression::Literal(value));
         }
-        if self.parts.is_some()
-            && let Some(subquery) = self.subquery_operand()?
-        {
-            return Ok(subquery);
+        if self.encloses_query(0) {
+            return self.subquery(Usage::Scalar);
         }
-        if self.is_subquery() {
-            return self.scalar_subquery();
+        if self.is(0, "EXISTS") && self.encloses_query(1) {
+            self.advance();
+            return self.subquery(Usage::Exists);
         }
         if self.is(0, "(") {
             self.advance();
             let inner = self.expression()?;
-            if self.parts.is_some() && self.is(0, ",") {
-                return Err(self.invalid(
-                    "Row values such as (a, b) are not supported: compare each column, in EXISTS for a subquery",
-                ));
+            if self.is_standard && self.take(",") {
+                return self.row_comparison(inner);
             }
             self.want(")")?;
             return Ok(inner);
@@ -287,10 +302,21 @@ impl Parser<'_> {
         if self.is(0, "STRUCT") && self.is(1, "(") {
             return self.bracketed(")", |parser| parser.assigned(Self::name)).map(Expression::Struct);
         }
+        if self.is_standard && self.is_typed_literal() {
+            let sql_type = self.sql_type()?;
+            return Ok(Expression::Cast(Box::new(Expression::Literal(Value::string(self.string()?))), sql_type));
+        }
         if self.peek(1).kind == Kind::Text && ["DATE", "TIME", "TIMESTAMP"].iter().any(|word| self.is(0, word)) {
             return self.time_literal();
         }
         if self.is_interval() { self.interval() } else { self.named() }
+    }
+
+    /// Whether a string with its type before it comes next.
+    fn is_typed_literal(&self) -> bool {
+        let has_zone = self.is(0, "TIMESTAMP") && self.is(2, "TIME") && self.is(3, "ZONE");
+        self.peek(if has_zone { 4 } else { 1 }).kind == Kind::Text
+            && ["DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "NUMERIC", "DECIMAL"].iter().any(|word| self.is(0, word))
     }
 
     /// `DATE '…'`, `TIME '…'` or `TIMESTAMP '…'`, as a cast of the string.
@@ -382,33 +408,27 @@ impl Parser<'_> {
 
     /// What follows the name of a function.
     fn call(&mut self, name: String) -> Result<Expression> {
-        if Marker::is_name(&name) {
-            return Err(self.invalid(format!("{name} is not a function")));
-        }
         if let Some(expression) = self.keyword_call(&name)? {
             return Ok(expression);
         }
-        let mut arguments = self.arguments(WITH_UNIT.iter().any(|known| known.eq_ignore_ascii_case(&name)))?;
-        self.aggregate_clauses(&name, &mut arguments)?;
-        let call = Expression::Call { name, arguments };
-        if self.parts.is_some() { self.over(call) } else { Ok(call) }
+        let mut call = AggregateCall { name, ..AggregateCall::default() };
+        self.want("(")?;
+        if self.is(1, ")") && self.take("*") {
+            call.arguments.push(Expression::Star);
+        } else if !self.is(0, ")") {
+            call.is_distinct = !(self.is_standard && self.take("ALL")) && self.take_standard("DISTINCT", "DISTINCT")?;
+            call.arguments = self.arguments(WITH_UNIT.iter().any(|known| known.eq_ignore_ascii_case(&call.name)))?;
+            if self.is_standard {
+                call.order_by = self.order_by()?;
+            }
+        }
+        self.want(")")?;
+        self.call_clauses(call)
     }
 
     /// The arguments of a call. Lambdas are the last.
     fn arguments(&mut self, takes_unit: bool) -> Result<Vec<Expression>> {
-        self.want("(")?;
-        if self.take(")") {
-            return Ok(Vec::new());
-        }
-        if self.is(0, "*") && self.is(1, ")") {
-            self.take_all(&["*", ")"]);
-            return Ok(vec![Expression::Star]);
-        }
-        let is_distinct = self.take_pull_only(DISTINCT, DISTINCT);
         let mut arguments = vec![if takes_unit { self.unit_or_expression()? } else { self.expression()? }];
-        if is_distinct {
-            arguments = vec![Expression::Call { name: DISTINCT.to_owned(), arguments }];
-        }
         while self.take(",") {
             let is_after_lambda = matches!(arguments.last(), Some(Expression::Lambda { .. }));
             if is_after_lambda && !self.is_lambda() {
@@ -416,7 +436,6 @@ impl Parser<'_> {
             }
             arguments.push(if self.is_lambda() { self.lambda()? } else { self.expression()? });
         }
-        self.want(")")?;
         Ok(arguments)
     }
 

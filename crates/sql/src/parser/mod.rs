@@ -1,7 +1,7 @@
-//! Reads statements of ksqlDB.
+//! Reads statements.
 //!
 //! ```text
-//! text ── lexer ── tokens ── statement ── source, query ── expression ── types
+//! text ── lexer ── tokens ── statement ── source, query, relational ── expression ── types
 //!                               variables: what replaces ${name}
 //! ```
 //!
@@ -9,6 +9,7 @@
 
 mod error;
 mod expression;
+mod grouping;
 mod lexer;
 mod literal;
 mod name_hints;
@@ -18,7 +19,7 @@ mod relational;
 mod source;
 mod standard;
 mod statement;
-mod subquery;
+mod tables;
 mod types;
 mod variables;
 mod window;
@@ -29,12 +30,10 @@ use std::collections::BTreeMap;
 
 pub use error::{Cause, ParseError};
 pub(crate) use name_hints::unknown_column_hint;
-pub(crate) use relational::{names_views, parse_relational};
 pub(crate) use types::hides_built_in_type;
 pub use words::{Name, is_reserved};
 
-use crate::ast::relational::Parts;
-use crate::ast::{Expression, Parsed, PullClauses, Statement};
+use crate::ast::{Expression, Parsed, Statement};
 use crate::types::SqlType;
 use lexer::{Kind, Token};
 
@@ -54,15 +53,6 @@ const NESTED: usize = 5;
 ///
 /// A `CREATE TYPE` or `DEFINE` holds for the statements after it.
 pub fn parse(text: &str, types: &Types, variables: &Variables) -> Result<Vec<Parsed>, ParseError> {
-    parse_with_clauses(text, types, variables).map(|(statements, _)| statements)
-}
-
-/// As [`parse`], with the additional clauses of the last query.
-pub(crate) fn parse_with_clauses(
-    text: &str,
-    types: &Types,
-    variables: &Variables,
-) -> Result<(Vec<Parsed>, PullClauses), ParseError> {
     let mut parser = Parser::new(text, types, variables)?;
     let mut statements = Vec::new();
     while parser.current().kind != Kind::End {
@@ -71,20 +61,7 @@ pub(crate) fn parse_with_clauses(
         parser.remember(&parsed.statement);
         statements.push(parsed);
     }
-    Ok((statements, parser.clauses))
-}
-
-/// Whether the text of a query has `SELECT DISTINCT`, `ORDER BY`, `OFFSET` or a subquery.
-pub(crate) fn has_pull_clauses(text: &str) -> bool {
-    let tokens = lexer::tokens(text).unwrap_or_default();
-    let is =
-        |token: &Token, word: &str| text.get(token.start..token.end).is_some_and(|own| own.eq_ignore_ascii_case(word));
-    let mut pairs = tokens.iter().zip(tokens.iter().skip(1));
-    let clauses = [("SELECT", "DISTINCT"), ("ORDER", "BY"), ("(", "SELECT")];
-    pairs.any(|(a, b)| {
-        clauses.iter().any(|(first, second)| is(a, first) && is(b, second))
-            || is(a, "OFFSET") && b.kind == Kind::Integer
-    })
+    Ok(statements)
 }
 
 /// The spelling of each name in a statement, before conversion to upper case; `None` if it has several.
@@ -100,6 +77,14 @@ pub(crate) fn spellings(text: &str) -> BTreeMap<String, Option<String>> {
         found.entry(name).or_insert_with(|| Some(spelling.clone())).take_if(|known| *known != spelling);
     }
     found
+}
+
+/// The topics that a name in a statement can mean, in their order of precedence.
+pub(crate) fn topic_names(name: &str, statement: &str) -> Vec<String> {
+    let mut names = vec![name.to_owned(), name.to_ascii_lowercase()];
+    names.dedup();
+    names.extend(spellings(statement).remove(name).flatten().filter(|typed| !names.contains(typed)));
+    names
 }
 
 /// Cuts a text after its semicolons, without reading the statements. The last piece may have none.
@@ -149,15 +134,12 @@ struct Parser<'a> {
     /// By name in upper case.
     variables: Variables,
     replaced: variables::Replaced,
-    /// The additional clauses of the current query.
-    clauses: PullClauses,
-    /// The position and name of the first clause in the current query that requires a pull query.
-    pull_only: Option<(usize, &'static str)>,
-    common_tables: subquery::CommonTables,
-    /// The scalar subqueries of the current query; `None` outside a query.
-    scalars: Option<Vec<subquery::Chain>>,
-    /// The subqueries and windows of the current relational query; `None` outside such a query.
-    parts: Option<Parts>,
+    /// Whether the current query is standard SQL.
+    is_standard: bool,
+    /// Whether a type such as `VARCHAR(20)` has been read.
+    has_type_length: bool,
+    /// The tokens of the current standard query whose expressions have been copied, once for each copy.
+    copied: usize,
     paths: paths::Paths,
 }
 
@@ -178,11 +160,9 @@ impl<'a> Parser<'a> {
             types: Cow::Borrowed(types),
             variables: variables.iter().map(|(name, value)| (name.to_ascii_uppercase(), value.clone())).collect(),
             replaced: variables::Replaced::default(),
-            clauses: PullClauses::default(),
-            pull_only: None,
-            common_tables: subquery::CommonTables::default(),
-            scalars: None,
-            parts: None,
+            is_standard: false,
+            has_type_length: false,
+            copied: 0,
             paths: paths::Paths::default(),
         })
     }
@@ -295,7 +275,7 @@ impl<'a> Parser<'a> {
 
     fn deeper(&mut self, by: usize) -> Result<()> {
         if self.depth + by > DEPTH_MAX {
-            return Err(self.invalid("the statement is nested too deeply"));
+            return Err(self.invalid("the statement is nested too deeply. For a long chain of OR, write IN (…)"));
         }
         self.depth += by;
         Ok(())
@@ -307,7 +287,7 @@ impl<'a> Parser<'a> {
         let mut expected = std::mem::take(&mut self.expected);
         let mut known = std::collections::BTreeSet::new();
         expected.retain(|expected| known.insert(*expected));
-        let hint = self.unsupported_hint(&expected).or_else(|| self.hint(&expected));
+        let hint = self.dialect_hint(&expected).or_else(|| self.hint(&expected));
         let text = self.text_of(token);
         let found = match text.char_indices().nth(error::FOUND_MAX) {
             Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
@@ -333,12 +313,8 @@ impl<'a> Parser<'a> {
         };
         let current = word(self.current());
         let is = |found: Option<&str>, wanted: &str| found.is_some_and(|found| found.eq_ignore_ascii_case(wanted));
-        if is(before.and_then(word), "DISTINCT") && is(current, "ON") {
-            return Some("DISTINCT ON is not supported: use GROUP BY with LATEST_BY_OFFSET".to_owned());
-        } else if is(current, "EXCLUDE") {
+        if is(current, "EXCLUDE") {
             return Some("EXCLUDE is not supported: list the columns".to_owned());
-        } else if is(current, "ORDER") && expected.contains(&")") {
-            return Some("An aggregate cannot have ORDER BY: sort in a subquery, or use ARRAY_SORT".to_owned());
         }
         let can_be_name = expected.contains(&error::NAME) || expected.contains(&error::EXPRESSION);
         let reserved =

@@ -1,12 +1,11 @@
-//! `SELECT`.
+//! `SELECT` in ksqlDB's dialect, and the parts that standard SQL shares with it.
 
 use super::lexer::Kind;
-use super::subquery::{Chain, PULL_OR_VIEW};
 use super::{ParseError, Parser, Result, words};
-use crate::ast::{
-    Emit, Expression, Join, JoinKind, NO_SOURCE, Operator, PullClauses, Query, Relation, SelectItem, SortOrder, Window,
-    WindowKind, Within,
-};
+use crate::ast::{Emit, Expression, Join, JoinKind, Operator, Query, Relation, SelectItem, Window, WindowKind, Within};
+
+/// Follows the name of a clause that push and persistent queries lack.
+const STANDARD_ONLY: &str = "requires a pull query (a SELECT without EMIT) or CREATE MATERIALIZED VIEW";
 
 /// Joins with the words before `JOIN`, the longer ones first.
 pub(super) const JOINS: [(&[&str], JoinKind); 8] = [
@@ -30,68 +29,59 @@ const CLAUSES: [[&str; 2]; 6] = [
     ["PARTITION", "BY"],
 ];
 
-/// What can follow the `SELECT` list of a query without `FROM`.
-const AFTER_SELECT: [&str; 10] = [";", ")", "WHERE", "GROUP", "HAVING", "ORDER", "EMIT", "LIMIT", "OFFSET", "FETCH"];
-
-fn is_condition(expression: &Expression) -> bool {
-    use Operator::{Add, Concatenate, Divide, Modulo, Multiply, Subtract};
-    match expression {
-        Expression::Binary { operator, .. } => {
-            !matches!(operator, Add | Subtract | Multiply | Divide | Modulo | Concatenate)
-        }
-        Expression::Not(_)
-        | Expression::Between { .. }
-        | Expression::In { .. }
-        | Expression::Like { .. }
-        | Expression::IsNull { .. } => true,
-        _ => false,
-    }
-}
-
 impl Parser<'_> {
     /// The query of a `CREATE` or an `INSERT`, which has changes without saying so.
     pub(super) fn persistent_query(&mut self) -> Result<Query> {
-        let mut query = self.whole_query()?;
+        let mut query = self.streaming_query()?;
         query.emit.get_or_insert(Emit::Changes);
-        self.without_pull_clauses(query)
+        Ok(query)
     }
 
-    fn without_pull_clauses(&self, query: Query) -> Result<Query> {
-        let Some((start, clause)) = self.pull_only else { return Ok(query) };
-        let cause = format!("{clause} {PULL_OR_VIEW}");
-        Err(ParseError::invalid(self.text, start, cause))
+    pub(super) fn requires_standard_sql(&self, clause: &str) -> ParseError {
+        self.invalid(format!("{clause} {STANDARD_ONLY}"))
     }
 
-    /// Takes the first keyword of a clause that only pull queries have.
-    pub(super) fn take_pull_only(&mut self, keyword: &str, clause: &'static str) -> bool {
-        let is_next = self.is(0, keyword);
-        if is_next {
-            let start = self.advance().start;
-            self.pull_only.get_or_insert((start, clause));
+    /// Takes the first keyword of a clause that only standard SQL has, if it comes next.
+    pub(super) fn take_standard(&mut self, keyword: &'static str, clause: &str) -> Result<bool> {
+        match self.is(0, keyword) {
+            true if !self.is_standard => Err(self.requires_standard_sql(clause)),
+            is_next => Ok(is_next && self.take(keyword)),
         }
-        is_next
     }
 
-    pub(super) fn sort_key(&mut self) -> Result<(Expression, SortOrder)> {
-        let expression = if self.take("ALL") { Expression::Star } else { self.expression()? };
-        let is_descending = !self.take("ASC") && self.take("DESC");
-        let nulls_first = !self.take_all(&["NULLS", "LAST"]) && self.take_all(&["NULLS", "FIRST"]);
-        Ok((expression, SortOrder { is_descending, nulls_first }))
-    }
-
-    /// What follows `SELECT`.
-    pub(super) fn query(&mut self) -> Result<Chain> {
-        self.paths.enter();
-        let is_distinct = self.take_pull_only("DISTINCT", "DISTINCT");
-        let (select, labels): (Vec<_>, Vec<_>) = self.list(Self::labeled_item)?.into_iter().unzip();
-        let mut clauses =
-            PullClauses { is_distinct, labels: labels.into_iter().flatten().collect(), ..Default::default() };
-        let (source, inner) = if self.omits_from(&select) {
-            (NO_SOURCE.to_owned(), None)
+    /// Explains a syntax error in ksqlDB's dialect at something that standard SQL has.
+    pub(super) fn dialect_hint(&self, expected: &[&str]) -> Option<String> {
+        let token = |back: usize| self.tokens.get(self.position.checked_sub(back)?).map(|token| self.text_of(*token));
+        let is = |back: usize, word: &str| token(back).is_some_and(|text| text.eq_ignore_ascii_case(word));
+        let is_near = |word: &&str| is(0, word) || is(1, word);
+        let what = if self.is_standard {
+            return None;
+        } else if is_near(&"AT") && (is(0, "TIME") || self.is(1, "TIME")) {
+            "AT TIME ZONE"
+        } else if ["OVER", "QUALIFY"].iter().any(is_near) {
+            "A window function"
+        } else if let Some(operation) = ["UNION", "INTERSECT", "EXCEPT"].into_iter().find(is_near) {
+            operation
+        } else if is(0, "(") && (is(1, "JOIN") || is(1, "FROM")) {
+            "A subquery"
+        } else if expected.contains(&"ON") || is(0, ",") && expected.contains(&"JOIN") {
+            "A join without ON"
         } else {
-            self.want("FROM")?;
-            self.in_enclosing_scope(Self::source_or_query)?
+            return None;
         };
+        Some(format!("{what} {STANDARD_ONLY}"))
+    }
+
+    /// The query of a push or persistent query.
+    pub(super) fn streaming_query(&mut self) -> Result<Query> {
+        self.take_standard("WITH", "WITH")?;
+        self.want("SELECT")?;
+        self.paths.enter();
+        self.take_standard("DISTINCT", "DISTINCT")?;
+        let select = self.list(Self::select_item)?;
+        [";", "EMIT"].into_iter().try_for_each(|end| self.take_standard(end, "SELECT without FROM").map(drop))?;
+        self.want("FROM")?;
+        let source = self.source_or_topic()?;
         let from =
             self.relation(source, &["JOIN", "WINDOW", "WHERE", "GROUP", "PARTITION", "HAVING", "EMIT", "LIMIT"])?;
         let mut joins = Vec::new();
@@ -104,47 +94,18 @@ impl Parser<'_> {
             joins,
             window: if self.take("WINDOW") { Some(self.window()?) } else { None },
             filter: if self.take("WHERE") { Some(self.expression()?) } else { None },
-            group_by: if self.take("GROUP") { self.grouping()? } else { Vec::new() },
+            group_by: if self.take("GROUP") { self.keys(Self::value_expression)? } else { Vec::new() },
             partition_by: if self.take("PARTITION") { self.keys(Self::value_expression)? } else { Vec::new() },
             having: if self.take("HAVING") { Some(self.expression()?) } else { None },
             emit: None,
             limit: None,
         };
-        if self.take_pull_only("ORDER", "ORDER BY") {
-            self.want("BY")?;
-            clauses.order_by = self.list(Self::sort_key)?;
-        }
+        self.take_standard("ORDER", "ORDER BY")?;
         query.emit = if self.take("EMIT") { Some(self.emit()?) } else { None };
-        clauses.offset = self.offset()?;
         query.limit = self.limit()?;
-        if clauses.offset.is_none() {
-            clauses.offset = self.offset()?;
-        }
+        self.take_standard("OFFSET", "OFFSET")?;
         self.paths.leave();
-        let query = if query.emit.is_some() { self.without_pull_clauses(query)? } else { query };
-        let Some(mut chain) = inner else { return Ok((query, clauses)) };
-        chain.1.outer.push((query, clauses));
-        Ok(chain)
-    }
-
-    /// Whether the query has no `FROM` clause after this `SELECT` list. A wildcard requires one.
-    fn omits_from(&mut self, select: &[SelectItem]) -> bool {
-        let is_omitted = AFTER_SELECT.iter().any(|next| self.is(0, next))
-            && !select.iter().any(|item| matches!(item, SelectItem::All { .. }));
-        if is_omitted {
-            let start = self.current().start;
-            self.pull_only.get_or_insert((start, "SELECT without FROM"));
-        }
-        is_omitted
-    }
-
-    pub(super) fn offset(&mut self) -> Result<Option<u64>> {
-        if !self.take_pull_only("OFFSET", "OFFSET") {
-            return Ok(None);
-        }
-        let offset = self.count("OFFSET")?;
-        let _ = self.take("ROWS") || self.take("ROW");
-        Ok(Some(offset))
+        Ok(query)
     }
 
     /// `LIMIT n`, or `FETCH FIRST n ROWS ONLY`.
@@ -158,43 +119,6 @@ impl Parser<'_> {
         if self.take("LIMIT") && !self.take("ALL") { self.count("LIMIT").map(Some) } else { Ok(None) }
     }
 
-    /// What follows `GROUP`.
-    pub(super) fn grouping(&mut self) -> Result<Vec<Expression>> {
-        if self.is(1, "ALL") && self.take_pull_only("BY", "GROUP BY ALL") {
-            self.advance();
-            return Ok(vec![Expression::Star]);
-        }
-        self.keys(|parser| {
-            let (position, start) = (parser.position, parser.current().start);
-            let key = parser.expression()?;
-            if matches!(&key, Expression::Call { name, .. } if ["ROLLUP", "CUBE"].contains(&&*name.to_uppercase())) {
-                return Err(parser.invalid("ROLLUP and CUBE are not supported: combine the groupings with UNION ALL"));
-            }
-            if is_condition(&key) && !parser.is_parenthesized(position) {
-                parser.pull_only.get_or_insert((start, "A condition in GROUP BY without parentheses"));
-            }
-            Ok(key)
-        })
-    }
-
-    /// Whether the expression from a position to here is a single operand in parentheses.
-    fn is_parenthesized(&self, start: usize) -> bool {
-        self.operand_start == start && self.text_of(self.tokens[start]) == "("
-    }
-
-    /// An item of the `SELECT` list, and its text if its column gets a generated name.
-    pub(super) fn labeled_item(&mut self) -> Result<(SelectItem, Option<String>)> {
-        let start = self.current().start;
-        let item = self.select_item()?;
-        let is_unnamed = matches!(&item, SelectItem::Single { expression, alias: None }
-            if !matches!(expression, Expression::Column { .. } | Expression::Field(..)));
-        let label = is_unnamed.then(|| {
-            let text = self.text.get(start..self.tokens[self.position - 1].end).unwrap_or_default();
-            Vec::from_iter(text.split_whitespace()).join(" ")
-        });
-        Ok((item, label))
-    }
-
     fn emit(&mut self) -> Result<Emit> {
         if self.take("CHANGES") {
             return Ok(Emit::Changes);
@@ -202,7 +126,7 @@ impl Parser<'_> {
         self.want("FINAL").map(|()| Emit::Final)
     }
 
-    fn select_item(&mut self) -> Result<SelectItem> {
+    pub(super) fn select_item(&mut self) -> Result<SelectItem> {
         if self.take("*") {
             return Ok(SelectItem::All { source: None });
         }
@@ -233,7 +157,7 @@ impl Parser<'_> {
         self.expected.extend(others);
         let is_clause =
             CLAUSES.iter().any(|clause| clause.iter().enumerate().all(|(ahead, word)| self.is(ahead, word)))
-                || self.is_relational_clause();
+                || self.is_standard_clause();
         let (token, is_offset) = (self.current(), self.is(0, "OFFSET") && self.peek(1).kind == Kind::Integer);
         match token.kind {
             Kind::Word => !is_clause && !is_offset && !words::is_keyword(self.text_of(token)),
@@ -337,7 +261,7 @@ impl Parser<'_> {
     }
 
     /// Whether the parenthesis that comes next has a list inside.
-    fn has_comma_inside(&self) -> bool {
+    pub(super) fn has_comma_inside(&self) -> bool {
         let mut depth = 0;
         for token in self.tokens.iter().skip(self.position).filter(|token| token.kind == Kind::Symbol) {
             match self.text_of(*token) {

@@ -23,10 +23,9 @@ impl Parser<'_> {
                 return self.create_connector(false);
             }
         }
-        if self.take("MATERIALIZED") {
+        if self.is(0, "MATERIALIZED") || self.is(0, "VIEW") {
             return self.create_view(or_replace);
         }
-        self.refuse_plain_view()?;
         let is_source = self.take("SOURCE");
         let kind = self.source_kind()?;
         let if_not_exists = self.take_all(&["IF", "NOT", "EXISTS"]);

@@ -4,9 +4,10 @@
 
 use super::lexer::Kind;
 use super::{Parser, Result};
-use crate::ast::{AGGREGATE_FILTER, Expression, Operator};
+use crate::ast::{Expression, Operator};
 use crate::functions::fold_case;
 use crate::time::Interval;
+use crate::types::SqlType;
 use crate::value::Value;
 
 pub(super) fn call<const N: usize>(name: &str, arguments: [Expression; N]) -> Expression {
@@ -53,6 +54,72 @@ impl Parser<'_> {
     /// Whether `ILIKE` is an operator here, and not the alias of a column.
     pub(super) fn is_ilike(&self, ahead: usize) -> bool {
         self.is(ahead, "ILIKE") && !self.is(ahead + 1, ",") && !self.is(ahead + 1, "FROM")
+    }
+
+    /// Whether `->>` comes next, or `->` with a constant key.
+    pub(super) fn is_json_operator(&self) -> bool {
+        self.is_standard
+            && self.is(0, "->")
+            && (self.is(1, ">") || matches!(self.peek(1).kind, Kind::Text | Kind::Integer))
+    }
+
+    /// A path such as `->'a'->0->>'b'`. There is no type for JSON, so its result must be text.
+    pub(super) fn json_path(
+        &mut self,
+        value: Expression,
+        operand: fn(&mut Self) -> Result<Expression>,
+    ) -> Result<Expression> {
+        let mut arguments = vec![value];
+        while !self.take_all(&["->", ">"]) {
+            if !self.take("->") {
+                return Err(self.invalid("A JSON path must end with ->>, which returns text"));
+            }
+            arguments.push(Expression::Literal(self.literal()?));
+        }
+        arguments.push(self.literal_if()?.map_or_else(|| self.nested(operand), |key| Ok(Expression::Literal(key)))?);
+        Ok(Expression::Call { name: "JSON_EXTRACT_PATH_TEXT".to_owned(), arguments })
+    }
+
+    /// A number that standard SQL reads as `NUMERIC`, unlike ksqlDB: one with an exponent, or beyond `BIGINT`.
+    pub(super) fn exact_number(&mut self) -> Option<Expression> {
+        let digits = self.text_of(self.current());
+        let is_exact = match self.current().kind {
+            Kind::Float => true,
+            Kind::Integer => digits.parse::<i64>().is_err(),
+            _ => false,
+        };
+        (self.is_standard && is_exact).then(|| {
+            self.advance();
+            Expression::Cast(Box::new(text(digits)), SqlType::Numeric)
+        })
+    }
+
+    /// The comparison of two rows, such as `(a, b) = (c, d)` or `(a, b) IN ((1, 2))`, after the first comma.
+    pub(super) fn row_comparison(&mut self, first: Expression) -> Result<Expression> {
+        let left = Vec::from_iter(std::iter::once(first).chain(self.list(Self::expression)?));
+        self.want(")")?;
+        let is_list = (self.is(0, "IN") || self.is(1, "IN")) && !self.encloses_query(1 + usize::from(self.is(1, "IN")));
+        if !(is_list || ["=", "<>", "!="].iter().any(|operator| self.is(0, operator))) {
+            return Err(self.invalid("Row values support only =, <> and IN with a list: compare each column instead"));
+        }
+        let is_negated = self.take("NOT") || self.take("<>") || self.take("!=");
+        let _ = self.take("IN") || self.take("=");
+        let row = |parser: &mut Self| {
+            let (start, right) = (parser.position, parser.parenthesized(Self::expression)?);
+            // Each row copies the left side, and lengthens a chain of operators.
+            parser.deeper(1 + right.len() / 2 + (parser.position - start) / 1_000)?;
+            let equalities = left.iter().zip(&right).map(|(a, b)| binary(Operator::Equal, a.clone(), b.clone()));
+            let all = equalities.reduce(|all, next| binary(Operator::And, all, next));
+            all.filter(|_| left.len() == right.len()).ok_or_else(|| parser.invalid("The rows differ in length"))
+        };
+        if left.iter().any(|operand| !matches!(operand, Expression::Column { .. } | Expression::Literal(_))) && is_list
+        {
+            return Err(self.invalid("A row before IN can contain only columns and constants"));
+        }
+        let rows = if is_list { self.parenthesized(row)? } else { vec![row(self)?] };
+        let any = rows.into_iter().reduce(|all, next| binary(Operator::Or, all, next));
+        let any = any.ok_or_else(|| self.expecting("a row"))?;
+        Ok(if is_negated { Expression::Not(Box::new(any)) } else { any })
     }
 
     /// The type after `AS` or `::`.
@@ -139,8 +206,11 @@ impl Parser<'_> {
             Kind::Text => self.string()?,
             _ => self.want_kind(Kind::Word, "a date part such as YEAR")?.to_owned(),
         };
-        self.want("FROM")?;
-        Ok(call("DATE_PART", [text(part.to_ascii_lowercase()), self.expression()?]))
+        // A call is printed with a comma.
+        if !self.take(",") {
+            self.want("FROM")?;
+        }
+        Ok(call("EXTRACT", [text(part.to_ascii_lowercase()), self.expression()?]))
     }
 
     fn position_in(&mut self) -> Result<Expression> {
@@ -178,24 +248,5 @@ impl Parser<'_> {
         let value = Box::new(self.expression()?);
         self.want("AS")?;
         Ok(call("TRY_CAST", [Expression::Cast(value, self.sql_type()?)]))
-    }
-
-    /// Adds `WITHIN GROUP (ORDER BY …)` and `FILTER (WHERE …)` to the arguments of the preceding call.
-    pub(super) fn aggregate_clauses(&mut self, name: &str, arguments: &mut Vec<Expression>) -> Result<()> {
-        if matches!(name, "PERCENTILE_CONT" | "PERCENTILE_DISC") && self.take_all(&["WITHIN", "GROUP"]) {
-            ["(", "ORDER", "BY"].into_iter().try_for_each(|word| self.want(word))?;
-            let (value, order) = self.sort_key()?;
-            self.want(")")?;
-            arguments.insert(0, value);
-            arguments.extend(order.is_descending.then_some(Expression::Literal(Value::Boolean(true))));
-        }
-        if self.is(1, "(") && self.take_pull_only("FILTER", "FILTER") {
-            self.advance();
-            // DuckDB does not require the keyword.
-            self.take("WHERE");
-            arguments.push(call(AGGREGATE_FILTER, [self.expression()?]));
-            self.want(")")?;
-        }
-        Ok(())
     }
 }

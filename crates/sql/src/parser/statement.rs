@@ -11,9 +11,10 @@ use crate::value::Value;
 type Read = for<'a> fn(&mut Parser<'a>) -> Result<Statement>;
 
 /// The first words of statements, each with what reads the rest.
-pub(super) const STATEMENTS: [(&str, Read); 20] = [
+pub(super) const STATEMENTS: [(&str, Read); 21] = [
     ("SELECT", |parser| parser.query_statement()),
     ("WITH", |parser| parser.query_statement()),
+    ("VALUES", |parser| parser.query_statement()),
     ("(", |parser| parser.query_statement()),
     ("CREATE", |parser| parser.create()),
     ("INSERT", |parser| parser.insert()),
@@ -85,13 +86,14 @@ impl Parser<'_> {
             let if_exists = self.take_all(&["IF", "EXISTS"]);
             return Ok(Statement::DropConnector { if_exists, name: self.name()? });
         }
-        if self.take_all(&["MATERIALIZED", "VIEW"]) {
+        let is_materialized = self.take_all(&["MATERIALIZED", "VIEW"]);
+        if is_materialized || self.take("VIEW") {
             let if_exists = self.take_all(&["IF", "EXISTS"]);
             let name = self.source_name()?;
             if self.is(0, "CASCADE") {
                 return Err(self.invalid("CASCADE is not supported: drop the views that read this one first"));
             }
-            return Ok(Statement::DropSource { kind: SourceKind::Table, if_exists, name, delete_topic: true });
+            return Ok(Statement::DropView { is_materialized, if_exists, name });
         }
         let kind = self.source_kind()?;
         let if_exists = self.take_all(&["IF", "EXISTS"]);
@@ -117,12 +119,13 @@ impl Parser<'_> {
     }
 
     fn listing(&mut self) -> Result<Statement> {
-        let subjects: [(&[&'static str], Listing); 14] = [
+        let subjects: [(&[&'static str], Listing); 15] = [
             (&["ALL", "TOPICS"], Listing::Topics { all: true }),
             (&["TOPICS"], Listing::Topics { all: false }),
             (&["STREAMS"], Listing::Streams),
             (&["TABLES"], Listing::Tables),
-            (&["MATERIALIZED", "VIEWS"], Listing::Tables),
+            (&["VIEWS"], Listing::Views),
+            (&["MATERIALIZED", "VIEWS"], Listing::MaterializedViews),
             (&["QUERIES"], Listing::Queries),
             (&["FUNCTIONS"], Listing::Functions),
             (&["PROPERTIES"], Listing::Properties),

@@ -2,6 +2,7 @@
 
 use super::lexer::Kind;
 use super::{NESTED, Parser, Result};
+use crate::expression::decimal::MAX_PRECISION;
 use crate::types::{Field, SqlType};
 
 /// Types with one word.
@@ -20,28 +21,25 @@ const PRIMITIVE: [(&str, SqlType); 11] = [
 ];
 
 /// The names of these types in PostgreSQL and DuckDB. A type from `CREATE TYPE` takes precedence.
-const ALIASES: [(&[&str], SqlType); 6] = [
+const ALIASES: [(&[&str], SqlType); 8] = [
     (&["BOOL"], SqlType::Boolean),
     (&["TINYINT", "SMALLINT", "INT2", "INT4"], SqlType::Integer),
     (&["INT8"], SqlType::Bigint),
     (&["FLOAT", "FLOAT4", "FLOAT8", "REAL"], SqlType::Double),
     (&["TEXT"], SqlType::String),
-    (&["DATETIME", "TIMESTAMPTZ"], SqlType::Timestamp),
+    (&["BYTEA"], SqlType::Bytes),
+    (&["DATETIME"], SqlType::Timestamp),
+    (&["TIMESTAMPTZ"], SqlType::TimestampTz),
 ];
-/// `DECIMAL` and `NUMERIC` without parameters.
-const DEFAULT_DECIMAL: SqlType = SqlType::Decimal { precision: 38, scale: 12 };
-
 /// Whether a type would give the name of a built-in one another meaning.
 pub(crate) fn hides_built_in_type(name: &str, sql_type: &SqlType) -> bool {
     matches!(name, "NUMERIC" | "INTERVAL")
-        || ALIASES.iter().any(|(names, built_in)| names.contains(&name) && built_in != sql_type)
+        || ALIASES.iter().any(|(names, built_in)| names.contains(&name) && built_in.in_ksqldb() != sql_type.in_ksqldb())
 }
 
 /// Maximum number of types that those of `CREATE TYPE` bring into a text. They can double with every use.
 /// A long name of a field counts as several.
 const EXPANDED_MAX: usize = 100_000;
-/// Maximum number of digits of a decimal. A computation with more takes seconds.
-const MAX_PRECISION: u32 = 1_000;
 
 impl Parser<'_> {
     /// A type.
@@ -49,8 +47,10 @@ impl Parser<'_> {
         self.nested(|parser| {
             let mut sql_type = parser.plain_type()?;
             let depth = parser.depth;
-            while parser.is(0, "ARRAY") {
-                parser.advance();
+            while parser.is(0, "ARRAY") || parser.is(0, "[") && parser.is(1, "]") {
+                if !parser.take_all(&["[", "]"]) {
+                    parser.advance();
+                }
                 parser.deeper(NESTED)?;
                 sql_type = SqlType::array(sql_type);
             }
@@ -82,6 +82,9 @@ impl Parser<'_> {
         if self.is(1, "PRECISION") && self.take_all(&["DOUBLE", "PRECISION"]) {
             return Ok(SqlType::Double);
         }
+        if self.is(1, "VARYING") && self.take_all(&["CHARACTER", "VARYING"]) {
+            return self.skip_length().map(|()| SqlType::String);
+        }
         let is_decimal = self.take("DECIMAL") || !self.types.contains_key("NUMERIC") && self.take("NUMERIC");
         if is_decimal { self.decimal() } else { self.named_type() }
     }
@@ -112,7 +115,7 @@ impl Parser<'_> {
     /// What follows `DECIMAL`.
     fn decimal(&mut self) -> Result<SqlType> {
         if !self.take("(") {
-            return Ok(DEFAULT_DECIMAL);
+            return Ok(SqlType::Numeric);
         }
         let start = self.position;
         let precision: u32 = self.count("DECIMAL(PRECISION)")?;
@@ -146,8 +149,21 @@ impl Parser<'_> {
                 }
             };
         self.expand(&sql_type)?;
+        self.skip_length()?;
+        let has_zone_clause = self.is(1, "TIME") && self.is(2, "ZONE");
+        if has_zone_clause && sql_type == SqlType::Timestamp && self.take_all(&["WITH", "TIME", "ZONE"]) {
+            return Ok(SqlType::TimestampTz);
+        }
+        if has_zone_clause && matches!(sql_type, SqlType::Timestamp | SqlType::Time) {
+            self.take_all(&["WITHOUT", "TIME", "ZONE"]);
+        }
+        Ok(sql_type)
+    }
+
+    /// The length in `VARCHAR(20)` has no meaning in ksqlDB, and would shorten a value in standard SQL.
+    fn skip_length(&mut self) -> Result<()> {
         if self.take("(") {
-            // The length in VARCHAR(20) has no meaning in ksqlDB.
+            self.has_type_length = true;
             self.list(
                 |parser| {
                     if parser.take("STRING") { Ok("") } else { parser.want_kind(Kind::Integer, "an integer") }
@@ -155,7 +171,7 @@ impl Parser<'_> {
             )?;
             self.want(")")?;
         }
-        Ok(sql_type)
+        Ok(())
     }
 
     /// Counts the types within a type, and checks how deep they are.

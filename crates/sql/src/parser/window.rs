@@ -1,28 +1,50 @@
-//! `OVER` and the `WINDOW` clause of relational queries.
+//! The clauses of aggregate and window functions, and the `WINDOW` clause of standard SQL.
 
 use super::{Parser, Result};
 use crate::ast::Expression;
-use crate::ast::relational::{Frame, FrameBound, Marker, Window};
+use crate::ast::relational::{AggregateCall, Exclusion, Frame, FrameBound, FrameUnits, Window, WindowCall};
+
+const UNITS: [(&str, FrameUnits); 3] =
+    [("ROWS", FrameUnits::Rows), ("RANGE", FrameUnits::Range), ("GROUPS", FrameUnits::Groups)];
+const EXCLUSIONS: [(&[&str], Option<Exclusion>); 4] = [
+    (&["EXCLUDE", "CURRENT", "ROW"], Some(Exclusion::CurrentRow)),
+    (&["EXCLUDE", "GROUP"], Some(Exclusion::Group)),
+    (&["EXCLUDE", "TIES"], Some(Exclusion::Ties)),
+    (&["EXCLUDE", "NO", "OTHERS"], None),
+];
 
 impl Parser<'_> {
-    /// Adds the window to a call, if one follows it.
-    pub(super) fn over(&mut self, call: Expression) -> Result<Expression> {
+    /// Adds `WITHIN GROUP`, `FILTER` and `OVER` to a call, as far as they follow it.
+    pub(super) fn call_clauses(&mut self, mut call: AggregateCall) -> Result<Expression> {
+        if call.order_by.is_empty() && self.is_standard && self.take_all(&["WITHIN", "GROUP", "("]) {
+            call.order_by = self.order_by()?;
+            self.want(")")?;
+        }
+        if self.is(1, "(") && self.take_standard("FILTER", "FILTER")? {
+            self.advance();
+            // DuckDB does not require the keyword.
+            self.take("WHERE");
+            call.filter = Some(self.expression()?);
+            self.want(")")?;
+        }
         if (self.is(0, "IGNORE") || self.is(0, "RESPECT")) && self.is(1, "NULLS") {
             return Err(
                 self.invalid("IGNORE NULLS and RESPECT NULLS are not supported: filter the nulls in a subquery")
             );
         }
-        if !self.is(0, "OVER") || self.is(1, ",") || self.is(1, "FROM") {
-            return Ok(call);
+        if self.is_standard && !self.is(1, ",") && !self.is(1, "FROM") && self.take("OVER") {
+            let window = match self.is(0, "(") {
+                true => self.window_definition()?,
+                false => Window { base: Some(self.name()?), ..Window::default() },
+            };
+            return Ok(Expression::Over(Box::new(WindowCall { call, window })));
         }
-        self.advance();
-        let window = match self.is(0, "(") {
-            true => self.window_definition()?,
-            false => Window { base: Some(self.name()?), ..Window::default() },
-        };
-        let windows = &mut self.parts.get_or_insert_default().windows;
-        windows.push(window);
-        Ok(Marker::Over.call(windows.len() - 1, [call]))
+        Ok(match call {
+            AggregateCall { name, arguments, is_distinct: false, order_by, filter: None } if order_by.is_empty() => {
+                Expression::Call { name, arguments }
+            }
+            call => Expression::Aggregate(Box::new(call)),
+        })
     }
 
     pub(super) fn named_window(&mut self) -> Result<(String, Window)> {
@@ -37,26 +59,19 @@ impl Parser<'_> {
         let window = Window {
             base: if has_base { Some(self.name()?) } else { None },
             partition_by: if self.take_all(&["PARTITION", "BY"]) { self.list(Self::expression)? } else { Vec::new() },
-            order_by: if self.take_all(&["ORDER", "BY"]) { self.list(Self::sort_key)? } else { Vec::new() },
+            order_by: self.order_by()?,
             frame: self.frame()?,
         };
-        if self.is(0, "GROUPS") || self.is(0, "EXCLUDE") {
-            return Err(self.invalid("GROUPS and EXCLUDE are not supported in a frame: use ROWS or RANGE"));
-        }
         self.want(")").map(|()| window)
     }
 
     fn frame(&mut self) -> Result<Option<Frame>> {
-        let is_range = self.take("RANGE");
-        if !is_range && !self.take("ROWS") {
-            return Ok(None);
-        }
-        if !self.take("BETWEEN") {
-            return Ok(Some(Frame { is_range, start: self.frame_bound()?, end: FrameBound::Current }));
-        }
+        let Some((_, units)) = UNITS.into_iter().find(|(word, _)| self.take(word)) else { return Ok(None) };
+        let has_end = self.take("BETWEEN");
         let start = self.frame_bound()?;
-        self.want("AND")?;
-        Ok(Some(Frame { is_range, start, end: self.frame_bound()? }))
+        let end = if has_end { self.want("AND").and_then(|()| self.frame_bound())? } else { FrameBound::Current };
+        let exclusion = EXCLUSIONS.into_iter().find(|(words, _)| self.take_all(words)).and_then(|(_, found)| found);
+        Ok(Some(Frame { units, start, end, exclusion }))
     }
 
     fn frame_bound(&mut self) -> Result<FrameBound> {

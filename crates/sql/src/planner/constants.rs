@@ -12,7 +12,7 @@ use crate::value::Value;
 const VOLATILE: [&str; 7] = ["CURRENT_DATE", "CURRENT_TIME", "NOW", "RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"];
 
 /// Whether two evaluations for the same row can differ.
-pub(super) fn is_volatile(expression: &Expression) -> bool {
+pub(crate) fn is_volatile(expression: &Expression) -> bool {
     let mut found = false;
     visit(expression, &mut |part| {
         if let Expression::Call { name, arguments } = part {

@@ -66,7 +66,7 @@ fn schema(kind: SourceKind, columns: &[ColumnDefinition]) -> Result<Schema, Stat
         }
         list.push(Column { field: Field { name: name.clone(), sql_type: sql_type.clone() }, place });
     }
-    Schema::new(list)
+    Schema::declare(list)
         .map_err(|twice| StatementError::new(format!("Two columns are named {}.", quoted(&twice.field.name))))
 }
 
@@ -233,14 +233,14 @@ pub(super) fn alter(
             "The columns of {name} are defined by a query: use CREATE OR REPLACE … AS SELECT to add columns."
         ));
     }
-    let mut list = source.schema.columns().to_vec();
+    let mut list = source.schema.declared().to_vec();
     for (name, sql_type) in columns {
         if source.schema.find(name).is_some() {
             return refuse(format!("Cannot add the column {}: it already exists.", quoted(name)));
         }
         list.push(Column { field: Field { name: name.clone(), sql_type: sql_type.clone() }, place: Place::Value });
     }
-    let schema = Schema::new(list).map_err(|twice| {
+    let schema = Schema::declare(list).map_err(|twice| {
         StatementError::new(format!("Cannot add the column {}: it already exists.", quoted(&twice.field.name)))
     })?;
     let mut altered = Source { schema, text: format!("{}\n{text}", source.text), ..(**source).clone() };

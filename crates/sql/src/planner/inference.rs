@@ -71,7 +71,6 @@ impl Planner<'_> {
     pub fn complete(&self, parsed: Parsed, registry: &dyn SchemaStore) -> Result<Parsed, StatementError> {
         let statement = match &parsed.statement {
             Statement::CreateSource(create) => self.with_columns(create, registry)?.map(Statement::CreateSource),
-            _ if parsed.statement.as_view().is_some() => None,
             Statement::CreateAs(create) => self.with_schema_names(create, &parsed, registry)?.map(Statement::CreateAs),
             _ => None,
         };

@@ -14,7 +14,7 @@ use super::tools::RowScope;
 use crate::ast::{Expression, InsertValues, SourceKind};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME, quoted};
 use crate::catalog::{Coding, Schema, Source, StatementError, kind_name};
-use crate::expression::compile;
+use crate::expression::{compile, standard_conversion};
 use crate::formats::{Layout, Part};
 use crate::functions::limit;
 use crate::time::{parse_date, parse_time, parse_timestamp};
@@ -204,6 +204,8 @@ fn coerce(value: &Value, own_type: Option<&SqlType>, sql_type: &SqlType) -> Opti
             let Some(SqlType::Struct(own)) = own_type else { return None };
             structure(values, own, fields)?
         }
+        // A stream has such columns if its query reads a materialized view.
+        _ if !sql_type.is_of_ksqldb() => standard_conversion(own_type?, sql_type)?(value).ok()?,
         _ => return None,
     })
 }

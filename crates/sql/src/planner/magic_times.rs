@@ -15,7 +15,7 @@ fn is_time(expression: &Expression) -> bool {
 /// The string of a `DATE` or `TIMESTAMP` literal, or else the expression itself.
 fn without_cast(expression: &Expression) -> &Expression {
     match expression {
-        Expression::Cast(text, SqlType::Date | SqlType::Timestamp) => text,
+        Expression::Cast(text, SqlType::Date | SqlType::Timestamp | SqlType::TimestampTz) => text,
         other => other,
     }
 }

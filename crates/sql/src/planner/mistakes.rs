@@ -8,7 +8,7 @@ use crate::ast::{Expression, Operator, Query, Statement};
 use crate::catalog::Catalog;
 use crate::catalog::schema::is_time_column;
 use crate::expression::{Scope, compile};
-use crate::functions::{LIKELY_MISTAKE, Registry, Rules, canonical};
+use crate::functions::{LIKELY_MISTAKE, Registry, canonical};
 use crate::time::{format_date, parse_date};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -61,10 +61,8 @@ impl Mistakes {
         if let Some(Value::String(pattern)) = properties.and_then(|properties| properties.get("TIMESTAMP_FORMAT")) {
             mistakes.warnings.extend(java_pattern(pattern).map(warning));
         }
-        if let Some(query) = query.filter(|query| query.relational_text().is_none()) {
+        if let Some(query) = query {
             let all = query.select_and_filter().chain(&query.group_by).chain(&query.partition_by).chain(&query.having);
-            let is_topic = catalog.source(&query.from.source).is_none();
-            let functions = if is_topic { functions.with_rules(Rules::Standard) } else { functions };
             mistakes.check(all, &Sources(query, catalog), functions);
             if mistakes.is_persistent || query.emit.is_some() {
                 let room = MAX_WARNINGS.saturating_sub(mistakes.warnings.len());
@@ -209,7 +207,7 @@ fn lost_fraction(expression: &Expression, type_of: &mut dyn FnMut(&Expression) -
         Expression::Binary { operator: Operator::Divide, left, .. } if matches!(&**left, Expression::Call { name, arguments } if name == "DATE_PART" && arguments.first().and_then(string) != Some("year")) => {
             (expression, None)
         }
-        Expression::Cast(value, SqlType::Double | SqlType::Decimal { .. }) => (&**value, None),
+        Expression::Cast(value, SqlType::Double | SqlType::Decimal { .. } | SqlType::Numeric) => (&**value, None),
         Expression::Binary { operator: Operator::Multiply, left, right } => match (&**left, &**right) {
             (quotient, factor @ Expression::Literal(_)) | (factor @ Expression::Literal(_), quotient) => {
                 (quotient, Some(factor))

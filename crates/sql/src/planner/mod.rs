@@ -9,6 +9,7 @@
 //! statements after a start.
 
 mod aggregation;
+mod begin;
 mod build;
 mod constants;
 mod create;
@@ -25,15 +26,13 @@ mod magic_times;
 mod mistakes;
 mod names;
 mod null_differences;
+mod plain_view;
 mod projection;
 mod query;
 mod relations;
-mod scan;
 mod settings;
 mod sink;
-mod spelling;
 mod step;
-mod subqueries;
 mod text;
 mod tools;
 mod upgrade;
@@ -47,23 +46,18 @@ use std::sync::Arc;
 
 use ottla_connect_api::SchemaStore;
 
-pub(crate) use constants::is_never_true;
+pub(crate) use begin::{BEGIN, Begin, history};
+pub(crate) use constants::{is_never_true, is_volatile};
 pub use insert_values::{Data, NewRow};
 pub(crate) use magic_times::convert as convert_magic_times;
 pub(crate) use mistakes::Mistakes;
-pub(crate) use names::{
-    GENERATED, aggregate as aggregate_column, argument as argument_column, table_function as table_function_column,
-};
-pub(crate) use scan::{
-    ScanPlan, ScanQuery, UNCORRELATED, is_plain, make_unique, with_current_time, with_resolved_times,
-};
+pub(crate) use names::GENERATED;
 pub use settings::Settings;
 pub(crate) use settings::{FINAL_ACROSS_PARTITIONS, LATEST_DEFAULTS};
 pub(crate) use step::DEFAULT_GRACE;
 pub use step::{Operation, Step};
-pub(crate) use subqueries::with_values;
-pub(crate) use tools::{RowScope, accumulator, aggregate as aggregate_overload};
-pub(crate) use view::{InferredTopics, VIEW_DEFINITION};
+pub(crate) use tools::{RowScope, accumulator};
+pub(crate) use view::{ALLOW_INCOMPLETE, InferredTopics, VIEW_DEFINITION, accepts_incomplete_tables};
 pub(crate) use walk::{column, columns, rewrite, try_rewrite, visit};
 
 use crate::ast::{Parsed, Query, SourceKind, Statement};
@@ -245,9 +239,6 @@ impl<'a> Planner<'a> {
     /// end with it.
     pub fn plan(&self, parsed: &Parsed, number: u64) -> Result<Plan, StatementError> {
         self.protect_views(&parsed.statement)?;
-        if let Some((create, query)) = parsed.statement.as_view() {
-            return self.create_view(create, query, number);
-        }
         match &*version_1::statement(&parsed.statement, self.settings) {
             Statement::CreateSource(create) => create::plan(self, create, &parsed.text, number),
             Statement::CreateAs(create) => {
@@ -256,15 +247,11 @@ impl<'a> Planner<'a> {
             Statement::InsertInto { target, properties, query } => {
                 self.protect_view_topics(sink::insert_into(self, target, properties, query, number)?)
             }
-            Statement::Query(query)
-                if query.relational_text().is_some() || crate::parser::has_pull_clauses(&parsed.text) =>
-            {
-                refuse("DISTINCT, ORDER BY, OFFSET and subqueries cannot be planned as a streaming query.")
-            }
+            Statement::CreateView(create) if create.is_materialized => self.create_view(create, number),
+            Statement::CreateView(create) => self.create_plain_view(create),
+            Statement::DropView { is_materialized: true, if_exists, name } => self.drop_view(name, *if_exists),
+            Statement::DropView { if_exists, name, .. } => self.drop_plain_view(name, *if_exists),
             Statement::Query(query) => self.push_query(query, number),
-            Statement::DropSource { if_exists, name, .. } if crate::parser::names_views(&parsed.text) => {
-                self.drop_view(name, *if_exists)
-            }
             Statement::DropSource { kind, if_exists, name, delete_topic } => {
                 self.protect_view_topics(self.drop_source(*kind, *if_exists, name, *delete_topic)?)
             }

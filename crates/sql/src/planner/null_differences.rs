@@ -210,9 +210,6 @@ impl<'q> Finder<'q> {
                      to ignore a null, or + to get null"
                 )
             }),
-            Expression::Call { name, .. } if canonical(name) == "STDDEV_SAMP" => self.report(
-                "As in ksqlDB, STDDEV_SAMP returns the variance. Write STDDEV for the standard deviation".to_owned(),
-            ),
             _ => {}
         }
         parts

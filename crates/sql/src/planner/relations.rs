@@ -89,15 +89,6 @@ impl Relations {
         Ok(relations)
     }
 
-    /// A single source, which need not be in the catalog.
-    pub(super) fn single(query: &Query, source: &Arc<Source>) -> Result<Self, StatementError> {
-        let relations = Self(vec![Aliased { alias: query.from.alias.clone(), source: Arc::clone(source) }]);
-        match query.from.alias.len() > 255 {
-            true => Err(StatementError::new("The name or alias of the source is longer than 255 characters.")),
-            false => Ok(relations),
-        }
-    }
-
     /// An upper bound for what the plan copies: each join has the columns of those before it, and each name of a column
     /// in the query gets an alias.
     fn plan_bytes(&self, query: &Query) -> usize {

@@ -24,7 +24,8 @@ const THROW_ON_INVALID_TIMESTAMP: &str = "ksql.timestamp.throw.on.invalid";
 
 /// The property that is stored with new statements. Without it a statement is one of 0.1.0, of ksqlDB or of a file, and
 /// the group of its query may know internal topics with the configuration of that time, which cannot change.
-pub(crate) const LATEST_DEFAULTS: (&str, &str) = ("ksql.ottla.defaults", "2");
+/// Releases up to 0.5 stored the value 2.
+pub(crate) const LATEST_DEFAULTS: (&str, &str) = ("ksql.ottla.defaults", "3");
 /// Whether `EMIT FINAL` also closes windows by the timestamps of other partitions. Statements that were stored without
 /// it have `false`. Servers of 0.4.0 ignore it.
 pub(crate) const FINAL_ACROSS_PARTITIONS: &str = "ottla.sql.emit.final.across.partitions";
@@ -98,15 +99,16 @@ impl Settings {
         self.properties.contains_key(LATEST_DEFAULTS.0)
     }
 
+    /// Whether the query by default runs exactly once, and ignores records from the future when it closes windows.
+    pub(crate) fn has_exact_defaults(&self) -> bool {
+        self.number::<u32>(LATEST_DEFAULTS.0).is_some_and(|version| version >= 3)
+    }
+
     /// The same properties with the defaults of an earlier statement, whose query goes on.
     pub(crate) fn with_defaults_of(&self, earlier: &Self) -> Self {
-        let (name, value) = LATEST_DEFAULTS;
         let mut settings = self.clone();
-        match earlier.has_latest_defaults() {
-            true => drop(settings.properties.insert(name.to_owned(), value.to_owned())),
-            false => drop(settings.properties.remove(name)),
-        }
-        for name in [OF_KSQLDB, EXPRESSION_VERSION, FINAL_ACROSS_PARTITIONS] {
+        settings.properties.remove(LATEST_DEFAULTS.0);
+        for name in [LATEST_DEFAULTS.0, OF_KSQLDB, EXPRESSION_VERSION, FINAL_ACROSS_PARTITIONS] {
             settings.properties.extend(earlier.get(name).map(|value| (name.to_owned(), value.to_owned())));
         }
         settings

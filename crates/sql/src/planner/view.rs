@@ -9,13 +9,11 @@ use std::sync::Arc;
 use super::step::{Operation, Step, named};
 use super::with::{With, duration, text};
 use super::{NewSchema, NewTopic, Plan, Planner, QueryPlan, refuse};
-use crate::ast::relational::Syntax;
-use crate::ast::{CreateAs, Expression, JoinKind, SourceKind, Statement};
+use crate::ast::{CreateView, Expression, JoinKind, SourceKind, Statement};
 use crate::catalog::schema::{is_system_column, quoted};
 use crate::catalog::{Change, Coding, QueryEntry, QueryKind, Schema, Source, StatementError, Topic, kind_name};
 use crate::formats::{Format, FormatName, Layout, Part};
-use crate::parser::parse_relational;
-use crate::relational::{self, Definition, Input, Purpose, TopicColumns, VIEW_KEY, ViewInput, source_names};
+use crate::relational::{self, Definition, Input, Purpose, TopicColumns, VIEW_KEY, ViewInput, references};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -24,10 +22,19 @@ pub(crate) const VIEW_DEFINITION: &str = "ksql.ottla.view";
 /// The name of the column that carries the definition.
 const DEFINITION: &str = "(definition)";
 const GRACE_PERIOD: &str = "GRACE_PERIOD";
+pub(crate) const ALLOW_INCOMPLETE: &str = "ALLOW_INCOMPLETE_TABLES";
 const PROTOBUF_NULLS: &str = "VALUE_PROTOBUF_NULLABLE_REPRESENTATION";
 /// The properties of the `WITH` clause. A view chooses its key and its cleanup policy itself.
-const PROPERTIES: [&str; 7] =
-    [GRACE_PERIOD, "KAFKA_TOPIC", "PARTITIONS", "REPLICAS", "VALUE_FORMAT", PROTOBUF_NULLS, "VALUE_SCHEMA_FULL_NAME"];
+const PROPERTIES: [&str; 8] = [
+    ALLOW_INCOMPLETE,
+    GRACE_PERIOD,
+    "KAFKA_TOPIC",
+    "PARTITIONS",
+    "REPLICAS",
+    "VALUE_FORMAT",
+    PROTOBUF_NULLS,
+    "VALUE_SCHEMA_FULL_NAME",
+];
 /// Compaction skips the active segment, and a pull query reads all of it.
 const SEGMENT_BYTES: &str = "52428800";
 /// Leaves room for the rest of the query ID and for the name of a stage in the 249 characters of a topic name.
@@ -60,6 +67,11 @@ impl QueryPlan {
         self.view_parts().is_some()
     }
 
+    /// Whether it is a materialized view whose results can differ from those of its query.
+    pub(crate) fn is_outdated_view(&self) -> bool {
+        self.view_parts().is_some_and(|(text, ..)| Definition::parse(text).is_ok_and(|parsed| parsed.is_outdated()))
+    }
+
     /// The topic that has the rows of a materialized view.
     pub(crate) fn view_topic(&self) -> Option<&String> {
         self.view_parts().map(|(.., topic)| &topic.name)
@@ -77,19 +89,27 @@ impl QueryPlan {
 impl Input {
     pub(crate) fn declared(source: &Arc<Source>) -> Self {
         Self {
-            source: Arc::clone(source),
+            source: Arc::new(source.in_standard_sql()),
             is_topic: false,
             hidden: Vec::from_iter(source.is_view().then_some(VIEW_KEY)),
         }
     }
 }
 
+/// Whether the statement accepts tables that have lost records to retention.
+pub(crate) fn accepts_incomplete_tables(create: &CreateView) -> bool {
+    create.properties.get(ALLOW_INCOMPLETE) == Some(&Value::Boolean(true))
+}
+
 /// The `WITH` clause, and the grace period.
-fn with_clause(create: &CreateAs) -> Result<(With, Option<i64>)> {
+fn with_clause(create: &CreateView) -> Result<(With, Option<i64>)> {
     if let Some(name) = create.properties.keys().find(|name| !PROPERTIES.contains(&name.as_str())) {
         return refuse(format!("A materialized view does not support {name}. It supports {}.", PROPERTIES.join(", ")));
     }
     let mut others = create.properties.clone();
+    if others.remove(ALLOW_INCOMPLETE).is_some_and(|value| !matches!(value, Value::Boolean(_))) {
+        return refuse(format!("{ALLOW_INCOMPLETE} must be true or false."));
+    }
     let grace = match others.remove(GRACE_PERIOD).map(|_| text(&create.properties, GRACE_PERIOD).unwrap_or_default()) {
         None => Some(super::DEFAULT_GRACE),
         Some(text) if text.trim().eq_ignore_ascii_case("UNLIMITED") => None,
@@ -112,24 +132,19 @@ fn check_columns(fields: &[Field]) -> Result<()> {
 
 impl Planner<'_> {
     /// The name of the topic of a new view.
-    pub(crate) fn view_topic(&self, create: &CreateAs) -> String {
+    pub(crate) fn view_topic(&self, create: &CreateView) -> String {
         text(&create.properties, "KAFKA_TOPIC")
             .unwrap_or_else(|| format!("{}{}", self.settings.topic_prefix(), create.name))
     }
 
     /// Plans the query of a new view.
-    pub(crate) fn define_view(
-        &self,
-        create: &CreateAs,
-        syntax: &Syntax,
-        mut topics: InferredTopics,
-    ) -> Result<Definition> {
+    pub(crate) fn define_view(&self, create: &CreateView, mut topics: InferredTopics) -> Result<Definition> {
         let ((with, grace_ms), output) = (with_clause(create)?, self.view_topic(create));
         if self.settings.application_id(&create.name).len() > MAX_APPLICATION_ID {
             return refuse("The name of the view is too long for the names of its internal topics.");
         }
         let (mut inputs, mut stored) = (Vec::new(), Vec::new());
-        for name in source_names(syntax) {
+        for name in references(&create.query, self.catalog).into_iter().map(|reference| reference.name) {
             let (input, topic) = match (self.catalog.source(&name), topics.remove(&name)) {
                 (Some(source), _) => (Input::declared(source), None),
                 (None, Some((input, columns))) => (input, Some(columns)),
@@ -146,17 +161,22 @@ impl Planner<'_> {
         if inputs.is_empty() {
             return refuse("A materialized view requires a source.");
         }
-        let plan = relational::plan(syntax, &inputs, Purpose::View, self.functions)?;
+        let mut plan = relational::plan(&create.query, &inputs, self.catalog, Purpose::View, self.functions)?;
+        if create.columns.len() > plan.names.len() {
+            return refuse("The view has fewer columns than its statement lists.");
+        }
+        plan.names[..create.columns.len()].clone_from_slice(&create.columns);
         check_columns(&plan.fields())?;
         for (index, input) in stored.iter().enumerate() {
             let Some(source) = input.topic.as_ref().map(|topic| topic.source(&input.name)).transpose()? else {
                 continue;
             };
+            let source = source.in_standard_sql();
             let is_converted = |used: &Field| source.schema.find(&used.name).is_some_and(|own| own.field != *used);
             if let Some(Field { name, .. }) = plan.fields_of(index).into_iter().find(is_converted) {
                 return refuse(format!(
                     "A view cannot read the column {name} of the topic {}, whose type only pull queries convert. Declare \
-                     the topic with CREATE STREAM or CREATE TABLE.",
+                     the topic as a stream or table, with the column types that DESCRIBE lists.",
                     source.topic.name
                 ));
             }
@@ -178,7 +198,7 @@ impl Planner<'_> {
     }
 
     /// Plans the statement. Its definition is in the settings, unless the view reads only what the catalog has.
-    pub(super) fn create_view(&self, create: &CreateAs, query: &str, number: u64) -> Result<Plan> {
+    pub(super) fn create_view(&self, create: &CreateView, number: u64) -> Result<Plan> {
         let name = &create.name;
         if let Some(existing) = self.catalog.source(name) {
             let found = if existing.is_view() { "view" } else { kind_name(existing.kind) };
@@ -187,11 +207,7 @@ impl Planner<'_> {
         }
         let text = match self.settings.get(VIEW_DEFINITION) {
             Some(stored) => stored.to_owned(),
-            None => {
-                let syntax =
-                    parse_relational(query, self.catalog.types()).map_err(|error| StatementError(error.to_string()))?;
-                self.define_view(create, &syntax, InferredTopics::new())?.to_text()?
-            }
+            None => self.define_view(create, InferredTopics::new())?.to_text()?,
         };
         let definition = Definition::parse(&text)?;
         let sources = self.view_sources(&definition)?;
@@ -253,7 +269,7 @@ impl Planner<'_> {
     }
 
     /// The view as a table, and the layout of its values. They are Avro if those of its first source are, or else JSON.
-    fn view_source(&self, create: &CreateAs, definition: &Definition, first: &Source) -> Result<(Source, Layout)> {
+    fn view_source(&self, create: &CreateView, definition: &Definition, first: &Source) -> Result<(Source, Layout)> {
         let inherited = first.topic.value.format.name();
         let default = if inherited == FormatName::Avro { inherited } else { FormatName::Json };
         let mut properties = create.properties.clone();
@@ -288,7 +304,7 @@ impl Planner<'_> {
             timestamp: None,
             is_query_result: true,
             is_read_only: true,
-            text: format!("{};", Statement::CreateAs(create.clone())),
+            text: format!("{};", Statement::CreateView(create.clone())),
         };
         Ok((source, value))
     }

@@ -1,6 +1,7 @@
 //! Walks through expressions: [`rewrite`] replaces parts, [`columns`] finds references to columns.
 
 use crate::ast::Expression;
+use crate::ast::relational::{Subquery, Usage, WindowCall};
 
 /// The same expression with other children.
 fn with_children(expression: &Expression, change: &mut dyn FnMut(&Expression) -> Expression) -> Expression {
@@ -31,6 +32,15 @@ fn with_children(expression: &Expression, change: &mut dyn FnMut(&Expression) ->
         E::Call { name, arguments } => {
             E::Call { name: name.clone(), arguments: arguments.iter().map(change).collect() }
         }
+        E::Aggregate(call) => E::Aggregate(Box::new(call.map(change))),
+        E::Over(over) => E::Over(Box::new(WindowCall { call: over.call.map(change), window: over.window.map(change) })),
+        E::Subquery(subquery) => match &subquery.usage {
+            Usage::Any(value, operator) => {
+                let usage = Usage::Any(change(value), *operator);
+                E::Subquery(Box::new(Subquery { usage, query: subquery.query.clone() }))
+            }
+            Usage::Scalar | Usage::Exists => expression.clone(),
+        },
         E::Lambda { parameters, body } => E::Lambda { parameters: parameters.clone(), body: boxed(body) },
         E::Array(elements) => E::Array(elements.iter().map(change).collect()),
         E::Map(entries) => E::Map(entries.iter().map(|(key, value)| (*boxed(key), *boxed(value))).collect()),
@@ -65,7 +75,7 @@ pub(crate) fn try_rewrite<E>(
     problem.map_or(Ok(rewritten), Err)
 }
 
-/// The direct parts of an expression in their order.
+/// The direct parts of an expression in their order. Those within a subquery are left out.
 pub(super) fn children(expression: &Expression) -> Vec<&Expression> {
     use Expression as E;
     match expression {
@@ -81,6 +91,15 @@ pub(super) fn children(expression: &Expression) -> Vec<&Expression> {
             operand.as_deref().into_iter().chain(branches).chain(otherwise.as_deref()).collect()
         }
         E::Call { arguments: all, .. } | E::Array(all) => all.iter().collect(),
+        E::Aggregate(call) => call.operands().collect(),
+        E::Over(over) => over.call.operands().chain(over.window.operands()).collect(),
+        E::Subquery(subquery) => {
+            if let Usage::Any(value, _) = &subquery.usage {
+                vec![value]
+            } else {
+                Vec::new()
+            }
+        }
         E::Map(entries) => entries.iter().flat_map(|(key, value)| [key, value]).collect(),
         E::Struct(fields) => fields.iter().map(|(_, value)| value).collect(),
     }

@@ -174,7 +174,8 @@ pub(super) fn check_timestamp(timestamp: Option<&TimestampColumn>, schema: &Sche
         return refuse(format!("The TIMESTAMP column '{name}' in the WITH clause does not exist."));
     };
     match (&column.field.sql_type, format) {
-        (SqlType::String, Some(_)) | (SqlType::Bigint | SqlType::Timestamp, None) => Ok(()),
+        (SqlType::String, Some(_))
+        | (SqlType::Bigint | SqlType::Timestamp | SqlType::TimestampMicros | SqlType::TimestampTz, None) => Ok(()),
         (SqlType::String, None) => refuse("A TIMESTAMP column of type STRING requires a pattern in TIMESTAMP_FORMAT."),
         (_, Some(_)) => refuse("TIMESTAMP_FORMAT applies only to TIMESTAMP columns of type STRING."),
         (_, None) => refuse(format!(

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{List, Literal, Names, Text, Type};
-use crate::ast::{Expression, Operator, TimeUnit, cast_target, split_filter};
+use crate::ast::{Expression, Operator, TimeUnit, cast_target};
 use crate::parser::Name;
 
 impl fmt::Display for Expression {
@@ -33,13 +33,14 @@ impl fmt::Display for Expression {
             Self::Case { operand, branches, otherwise } => case(f, operand.as_deref(), branches, otherwise.as_deref()),
             Self::Cast(value, sql_type) => write!(f, "CAST({value} AS {})", Type(sql_type)),
             Self::Call { name, arguments } if is_constructor(name) => write!(f, "`{name}`({})", List(arguments)),
-            Self::Call { name, arguments } => match split_filter(arguments) {
-                ([value], None) if cast_target(name).is_some() => write!(f, "{}{name}", Base(value)),
-                (arguments, None) => write!(f, "{}({})", Name(name), List(arguments)),
-                (arguments, Some(condition)) => {
-                    write!(f, "{}({}) FILTER (WHERE {condition})", Name(name), List(arguments))
-                }
+            Self::Call { name, arguments } => match arguments.as_slice() {
+                [value] if cast_target(name).is_some() => write!(f, "{}{name}", Base(value)),
+                _ => write!(f, "{}({})", Name(name), List(arguments)),
             },
+            // Only errors show these, because a plan has columns in their place.
+            Self::Aggregate(call) => write!(f, "{}({})", Name(&call.name), List(&call.arguments)),
+            Self::Over(over) => write!(f, "{}({}) OVER (…)", Name(&over.call.name), List(&over.call.arguments)),
+            Self::Subquery(_) => f.write_str("(SELECT …)"),
             Self::Star => f.write_str("*"),
             Self::Lambda { parameters, body } => write!(f, "({}) => {body}", Names(parameters)),
             Self::Unit(unit) => unit.fmt(f),

@@ -8,9 +8,6 @@ use crate::parser::Name;
 
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(text) = self.relational_text() {
-            return f.write_str(&text.replace("${", "$${"));
-        }
         f.write_str("SELECT")?;
         match self.select.as_slice() {
             [item] => write!(f, " {item}")?,
@@ -20,9 +17,7 @@ impl fmt::Display for Query {
                 }
             }
         }
-        if self.has_source() {
-            write!(f, "\nFROM {}", self.from)?;
-        }
+        write!(f, "\nFROM {}", self.from)?;
         self.joins.iter().try_for_each(|join| write!(f, "\n{join}"))?;
         if let Some(window) = self.window {
             write!(f, "\nWINDOW {window}")?;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{List, Literal, Names, Period, Text, Type};
-use crate::ast::relational::CREATE_VIEW;
+use crate::ast::CreateView;
 use crate::ast::{
     Assertion, ColumnDefinition, ColumnRole, CreateAs, CreateSource, Description, InsertValues, Listing, Properties,
     QueryChange, SourceKind, Statement,
@@ -15,6 +15,12 @@ impl fmt::Display for Statement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Query(query) => query.fmt(f),
+            Self::Select(query) => f.write_str(&query.text.replace("${", "$${")),
+            Self::CreateView(create) => create_view(f, create),
+            Self::DropView { is_materialized, if_exists, name } => {
+                let (kind, condition) = (when(*is_materialized, "MATERIALIZED "), when(*if_exists, "IF EXISTS "));
+                write!(f, "DROP {kind}VIEW {condition}{}", Name(name))
+            }
             Self::CreateSource(create) => create_source(f, "CREATE ", create),
             Self::CreateAs(create) => create_as(f, create),
             Self::InsertInto { target, properties, query } => {
@@ -95,10 +101,17 @@ fn create_source(f: &mut fmt::Formatter<'_>, verb: &str, create: &CreateSource) 
 fn create_as(f: &mut fmt::Formatter<'_>, create: &CreateAs) -> fmt::Result {
     let CreateAs { kind, or_replace, if_not_exists, name, properties, query } = create;
     let (replace, condition) = (when(*or_replace, "OR REPLACE "), when(*if_not_exists, "IF NOT EXISTS "));
-    if query.relational_text().is_some() {
-        return write!(f, "{CREATE_VIEW}{condition}{}{} AS {query}", Name(name), With(properties));
-    }
     write!(f, "CREATE {replace}{kind} {condition}{}{} AS {query}", Name(name), With(properties))
+}
+
+fn create_view(f: &mut fmt::Formatter<'_>, create: &CreateView) -> fmt::Result {
+    let CreateView { is_materialized, or_replace, if_not_exists, name, columns, properties, query } = create;
+    let (replace, kind) = (when(*or_replace, "OR REPLACE "), when(*is_materialized, "MATERIALIZED "));
+    write!(f, "CREATE {replace}{kind}VIEW {}{}", when(*if_not_exists, "IF NOT EXISTS "), Name(name))?;
+    if !columns.is_empty() {
+        write!(f, " ({})", Names(columns))?;
+    }
+    write!(f, "{} AS {}", With(properties), query.text.replace("${", "$${"))
 }
 
 fn values(f: &mut fmt::Formatter<'_>, verb: &str, insert: &InsertValues, word: &str) -> fmt::Result {
@@ -149,6 +162,8 @@ impl fmt::Display for Listing {
             Self::Topics { all: false } => "TOPICS",
             Self::Streams => "STREAMS",
             Self::Tables => "TABLES",
+            Self::Views => "VIEWS",
+            Self::MaterializedViews => "MATERIALIZED VIEWS",
             Self::Functions => "FUNCTIONS",
             Self::Connectors { is_sink: None } => "CONNECTORS",
             Self::Connectors { is_sink: Some(true) } => "SINK CONNECTORS",

@@ -13,7 +13,7 @@ use crate::types::Field;
 
 /// The version of the plans that this release creates. It must increase with any change that an earlier release would
 /// run differently: in operators, state, repartition records or partitioning.
-pub(crate) const PLAN_VERSION: u32 = 1;
+pub(crate) const PLAN_VERSION: u32 = 2;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Definition {
@@ -55,8 +55,14 @@ struct Side {
 }
 
 impl Definition {
-    pub(crate) fn new(plan: Plan, inputs: Vec<ViewInput>, partitions: i32, grace_ms: Option<i64>) -> Self {
+    pub(crate) fn new(mut plan: Plan, inputs: Vec<ViewInput>, partitions: i32, grace_ms: Option<i64>) -> Self {
+        plan.standardize();
         Self { version: PLAN_VERSION, plan, inputs, partitions, grace_ms, created_ms: None }
+    }
+
+    /// Whether its results can differ from those of its query, because an earlier release has planned it.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.plan.is_version_1
     }
 
     /// Fails unless the text means the same plan when it is read again.
@@ -76,7 +82,14 @@ impl Definition {
         }
         let unreadable = |error| StatementError(format!("The plan of the view cannot be read: {error}"));
         match serde_json::from_str(text).map_err(unreadable)? {
-            Version { version: ..=PLAN_VERSION } => serde_json::from_str(text).map_err(unreadable),
+            Version { version: version @ ..=PLAN_VERSION } => {
+                let mut definition: Self = serde_json::from_str(text).map_err(unreadable)?;
+                match version {
+                    ..=1 => definition.plan.is_version_1 = true,
+                    _ => definition.plan.standardize(),
+                }
+                Ok(definition)
+            }
             Version { version } => {
                 refuse(format!("The view has plan version {version}, which requires a later release."))
             }

@@ -6,7 +6,6 @@ use serde::Serialize;
 use super::plan::{
     Aggregate, Call, Columns, Function, Join, JoinKind, Kind, OutputKey, Over, Plan, Sql, WindowFunction,
 };
-use super::rules;
 use crate::functions::Registry;
 use crate::planner::{Mistakes, column};
 
@@ -47,16 +46,19 @@ fn clause(keyword: &str, list: String) -> Option<String> {
 }
 
 fn call_text(call: &Call) -> String {
-    let (name, distinct) =
-        (format!("{:?}", call.function).to_uppercase(), if call.is_distinct { "DISTINCT " } else { "" });
+    let name = match &call.function {
+        Function::Registered(name) => name.clone(),
+        Function::Variance { is_root, .. } => if *is_root { "STDDEV" } else { "VARIANCE" }.to_owned(),
+        other => format!("{other:?}").to_uppercase(),
+    };
+    let distinct = if call.is_distinct { "DISTINCT " } else { "" };
     format!("{name}({distinct}{})", call.argument.as_ref().map_or("*", |argument| &argument.0))
 }
 
 fn aggregate_text(aggregate: &Aggregate) -> (String, String) {
     let (calls, keys) = (list(aggregate.calls.iter().map(call_text), ", "), list(&aggregate.keys, ", "));
     let has_values = |call: &&Call| {
-        call.is_distinct
-            || aggregate.has_retractions && matches!(call.function, Function::Min | Function::Max | Function::Only)
+        call.is_distinct || call.function.needs_values() || aggregate.has_retractions && call.function.is_extreme()
     };
     let values =
         clause(", and the distinct values for", list(aggregate.calls.iter().filter(has_values).map(call_text), ", "));
@@ -88,6 +90,11 @@ fn over_text(over: &Over) -> String {
         WindowFunction::Offset { column, offset: offset @ ..0, .. } => format!("LAG({column}, {})", -offset),
         WindowFunction::Offset { column, offset, .. } => format!("LEAD({column}, {offset})"),
         WindowFunction::Aggregate(call, _) => call_text(call),
+        WindowFunction::Value { column, position: None, .. } => format!("LAST_VALUE({column})"),
+        WindowFunction::Value { column, position: Some(position), .. } => format!("NTH_VALUE({column}, {position})"),
+        WindowFunction::Ntile(buckets) => format!("NTILE({buckets})"),
+        WindowFunction::PercentRank => "PERCENT_RANK()".to_owned(),
+        WindowFunction::CumeDist => "CUME_DIST()".to_owned(),
     };
     let order = over.order.iter().map(|(id, order)| format!("{id}{}", if order.is_descending { " DESC" } else { "" }));
     let window =
@@ -117,6 +124,8 @@ impl Plan {
                     ("SOURCE", format!("{} ({fields})", input_names.get(*input).map_or("", String::as_str)))
                 }
                 Kind::Empty => ("EMPTY", String::new()),
+                Kind::Unnest { .. } => ("UNNEST", list(operator.kind.expressions().iter().map(|sql| &sql.0), ", ")),
+                Kind::Number(limit) => ("ROW_NUMBER", limit.map(|limit| format!("<= {limit}")).unwrap_or_default()),
                 Kind::Union => ("UNION ALL", String::new()),
                 Kind::Filter(condition) => ("FILTER", condition.0.to_string()),
                 Kind::Project(computed) => {
@@ -134,7 +143,7 @@ impl Plan {
                 Kind::Exchange { keys, .. } if keys.is_empty() => ("REPARTITION", "to one task".to_owned()),
                 Kind::Exchange { keys, .. } => ("REPARTITION", format!("by {}", list(keys, ", "))),
                 Kind::Latest { keys } => {
-                    (rows, state) = (Growth::Tables, Some("the latest row for each key".to_owned()));
+                    (rows, state) = (Growth::Tables, Some("the latest row or tombstone of each key".to_owned()));
                     ("TABLE", format!("by {}", list(keys, ", ")))
                 }
                 Kind::Session { time, partition, gap_ms, .. } => {
@@ -147,7 +156,7 @@ impl Plan {
                     state = Some(stored);
                     (kind, detail)
                 }
-                Kind::Aggregate(aggregate) => {
+                Kind::Aggregate(aggregate) | Kind::Group(aggregate) => {
                     let (detail, stored) = aggregate_text(aggregate);
                     (is_fixed, has_few_rows, state) = (stored == "one row", aggregate.keys.is_empty(), Some(stored));
                     (if aggregate.calls.is_empty() { "DISTINCT" } else { "AGGREGATE" }, detail)
@@ -159,8 +168,12 @@ impl Plan {
                         && over.functions == [WindowFunction::RowNumber];
                     is_fixed = is_trimmed && has_few_rows;
                     state = Some(
-                        if is_trimmed { "the top rows of each partition" } else { "all rows of each partition" }
-                            .to_owned(),
+                        match (is_trimmed, over.reads_partitions()) {
+                            (true, _) => "the top rows of each partition",
+                            (_, false) => "all rows of each partition",
+                            (_, true) => "all rows of each partition, which each commit with a change in it reads",
+                        }
+                        .to_owned(),
                     );
                     (if over.limit.is_some() { "TOP N" } else { "WINDOW" }, over_text(over))
                 }
@@ -194,17 +207,13 @@ impl Plan {
     pub(crate) fn mistakes(&self, functions: &Registry) -> Vec<Diagnostic> {
         let mut mistakes = Mistakes::without_value_checks();
         for operator in &self.operators {
-            let expressions = match &operator.kind {
-                Kind::Filter(condition) => std::slice::from_ref(condition),
-                Kind::Project(all) | Kind::Join(Join { conditions: all, .. }) => all,
-                _ => continue,
-            };
+            let expressions = operator.kind.expressions();
             let columns =
                 Vec::from_iter(operator.inputs.iter().flat_map(|input| self.operators[*input].columns.clone()));
             mistakes.check(
                 expressions.iter().map(|sql| &sql.0),
                 &Columns(&columns),
-                functions.with_rules(rules(self.is_standard)),
+                functions.with_rules(self.rules()),
             );
         }
         mistakes.warnings
@@ -222,7 +231,7 @@ pub(crate) fn explain(all: &[Described], shows_growth: bool) -> String {
                 _ if !shows_growth => "",
                 Growth::None => " (bounded)",
                 Growth::Watermark => " (released by the watermark)",
-                Growth::Tables => " (grows and shrinks with the source tables)",
+                Growth::Tables => " (grows with the keys of the source tables)",
                 Growth::Unbounded => " (grows without bound)",
             };
             text += &format!("\n{indent}  | state: {state}{growth}");

@@ -36,7 +36,7 @@ struct Lowering<'l> {
 }
 
 pub(super) fn lower(bound: Bound<'_>, inputs: &[Input], purpose: Purpose) -> Plan {
-    let Bound { root, result, order, page, labels, symbols, .. } = bound;
+    let Bound { root, result, order, page, labels, has_wildcard, symbols, .. } = bound;
     let is_view = purpose == Purpose::View;
     let mut lowering = Lowering { operators: Vec::new(), stages: Vec::new(), inputs, symbols: &symbols, is_view };
     let (names, mut columns): (Vec<_>, Vec<_>) = result.into_iter().unzip();
@@ -45,7 +45,16 @@ pub(super) fn lower(bound: Bound<'_>, inputs: &[Input], purpose: Purpose) -> Pla
     let input = lowering.node(root);
     lowering.output(input, columns);
     let single_stages = lowering.number_stages();
-    Plan { operators: lowering.operators, names, is_standard: false, single_stages, order: positions, page, labels }
+    Plan {
+        operators: lowering.operators,
+        names,
+        single_stages,
+        order: positions,
+        page,
+        labels,
+        has_wildcard,
+        ..Plan::default()
+    }
 }
 
 impl Properties {
@@ -135,21 +144,29 @@ impl Lowering<'_> {
             }
             Kind::Hop { ref time, size_ms, slide_ms } => {
                 if let (Some(Time { lag_ms, .. }), [.., start, end]) = (own.times.0.get(time).copied(), &*columns) {
-                    let time = |lag_ms| Time { group: self.time_group(), lag_ms };
+                    let time = |lag_ms| Time { group: self.time_group(), lag_ms, is_window: true };
                     own.times
                         .0
                         .extend([(start.0.clone(), time(lag_ms + size_ms - 1)), (end.0.clone(), time(lag_ms - 1))]);
                 }
                 own.keys.retain(|_| size_ms == slide_ms);
             }
+            Kind::Unnest { .. } => own.keys.clear(),
             Kind::Union | Kind::Empty => {
                 // A column follows the event time if it does in every input.
                 let lags = own.times.0.iter().filter_map(|(id, time)| {
-                    let others = inputs.iter().map(|input| input.times.0.get(id).map(|time| time.lag_ms));
-                    Some((id.clone(), others.collect::<Option<Vec<_>>>()?.into_iter().fold(time.lag_ms, i64::max)))
+                    let both = |all: Time, input: &Properties| {
+                        let own = input.times.0.get(id)?;
+                        Some(Time {
+                            lag_ms: all.lag_ms.max(own.lag_ms),
+                            is_window: all.is_window && own.is_window,
+                            ..all
+                        })
+                    };
+                    Some((id.clone(), inputs.iter().try_fold(*time, both)?))
                 });
                 let groups = (0..).map(|number| usize::MAX - self.time_group() * columns.len() - number);
-                let times = lags.zip(groups).map(|((id, lag_ms), group)| (id, Time { group, lag_ms }));
+                let times = lags.zip(groups).map(|((id, time), group)| (id, Time { group, ..time }));
                 own = Properties { is_append_only, times: Times(times.collect()), ..Properties::default() };
             }
             _ => {}
@@ -169,7 +186,8 @@ impl Lowering<'_> {
             has_time && (field == ROWTIME || is_declared && column.1 != SqlType::String)
         };
         let times = fields.iter().zip(columns).filter(|(field, column)| is_time(field, column));
-        Times(times.map(|(_, column)| (column.0.clone(), Time { group: self.time_group(), lag_ms: 0 })).collect())
+        let time = Time { group: self.time_group(), lag_ms: 0, is_window: false };
+        Times(times.map(|(_, column)| (column.0.clone(), time)).collect())
     }
 
     /// Makes rows with equal keys meet in one task.
@@ -191,6 +209,11 @@ impl Lowering<'_> {
 
     fn aggregate(&mut self, mut aggregate: Aggregate, input: Properties, columns: Vec<Column>) -> Properties {
         aggregate.has_retractions = !input.is_append_only;
+        if !self.is_view {
+            // It emits each group once.
+            let own = Properties { is_append_only: true, ..Properties::default() };
+            return self.add(Kind::Group(aggregate), vec![input.index], columns, own);
+        }
         aggregate.closing = input.times.closing_among(&aggregate.keys);
         let times = input.times.after(aggregate.closing.as_ref(), 0);
         let mut partial = columns[..aggregate.keys.len()].to_vec();
@@ -198,13 +221,17 @@ impl Lowering<'_> {
         let combined = Properties { is_append_only: true, placement: input.placement, ..Properties::default() };
         let combined = self.add(Kind::Combine(aggregate.clone()), vec![input.index], partial, combined);
         let Properties { index, placement, .. } = self.place(combined, &aggregate.keys, aggregate.closing.is_some());
-        // A pull query emits each group once, at the end of its input.
-        let (is_append_only, keys) = (!self.is_view, vec![aggregate.keys.clone()]);
-        let own = Properties { index, is_append_only, placement, keys, is_ordered: true, times };
+        let keys = vec![aggregate.keys.clone()];
+        let own = Properties { index, is_append_only: false, placement, keys, is_ordered: true, times };
         self.add(Kind::Aggregate(aggregate), vec![index], columns, own)
     }
 
     fn over(&mut self, mut over: Over, input: Properties, columns: Vec<Column>) -> Properties {
+        let is_numbering =
+            over.partition.is_empty() && over.order.is_empty() && over.functions == [WindowFunction::RowNumber];
+        if is_numbering && !self.is_view && input.is_append_only {
+            return self.add(Kind::Number(over.limit.map(|(_, limit)| limit)), vec![input.index], columns, input);
+        }
         over.closing = input.times.closing_among(&over.partition);
         let mut own = self.place(input, &over.partition, over.closing.is_some());
         let is_first =
@@ -224,7 +251,9 @@ impl Lowering<'_> {
         *closing = input.times.closing(time);
         let Properties { index, placement, .. } = self.place(input, partition, closing.is_some());
         let end = closing.as_ref().zip(columns.last());
-        let end = end.map(|(closing, end)| (end.0.clone(), Time { group: self.time_group(), lag_ms: closing.lag_ms }));
+        let end = end.map(|(closing, end)| {
+            (end.0.clone(), Time { group: self.time_group(), lag_ms: closing.lag_ms, is_window: true })
+        });
         let times = Times(end.into_iter().collect());
         self.add(
             kind,

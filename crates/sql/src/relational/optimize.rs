@@ -1,13 +1,15 @@
-//! Rewrites the tree of a query: moves conditions toward the sources, finds join keys and removes unused columns.
+//! Rewrites the tree of a query: orders its joins, moves conditions toward the sources, finds join keys and removes
+//! unused columns.
 
 use std::collections::BTreeSet;
 
 use super::Result;
 use super::bind::{Bound, Node, Purpose, Symbols, wider};
-use super::plan::{Column, Join, JoinKind, Kind, Over, Sql, VERSION_FIELDS, WindowFunction};
+use super::join_order::order_joins;
+use super::plan::{Call, Column, Join, JoinKind, Kind, Over, Sql, VERSION_FIELDS, WindowFunction};
 use crate::ast::{Expression, Operator};
 use crate::functions::Registry;
-use crate::planner::{column, columns, is_never_true, rewrite, visit};
+use crate::planner::{column, columns, is_never_true, is_volatile, rewrite, visit};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -22,8 +24,7 @@ pub(super) fn optimize(bound: &mut Bound<'_>, purpose: Purpose, functions: &Regi
     if purpose != Purpose::View {
         remove_empty(&mut bound.root, &|condition| is_never_true(condition, &bound.symbols, functions));
     }
-    let root = std::mem::replace(&mut bound.root, Node::empty());
-    let mut root = push_down(root, Vec::new(), &bound.symbols);
+    let mut root = push_down(order_joins(bound.root.take()), Vec::new(), &bound.symbols);
     find_keys(&mut root, &mut bound.symbols)?;
     let needed = bound.result.iter().map(|(_, id)| id).chain(bound.order.iter().map(|(id, _)| id));
     bound.root = narrow(root, &needed.cloned().collect(), &bound.pinned);
@@ -56,7 +57,9 @@ fn push_down(mut node: Node, mut conditions: Vec<Expression>, symbols: &Symbols<
         node = node.inputs.remove(0);
     }
     let mut below = vec![Vec::new(); node.inputs.len()];
-    let above = distribute(&mut node, conditions, &mut below, symbols);
+    // A random condition must be evaluated once for each row that it was written for.
+    let random = Vec::from_iter(conditions.extract_if(.., |condition| is_volatile(condition)));
+    let above = [distribute(&mut node, conditions, &mut below, symbols), random].concat();
     let inputs = std::mem::take(&mut node.inputs).into_iter().zip(below);
     for (input, conditions) in inputs {
         node.inputs.push(push_down(input, conditions, symbols));
@@ -104,7 +107,7 @@ fn distribute(
             });
             terms <= MAX_COPIED_TERMS
         }
-        Kind::Hop { .. } => inputs[0].covers(condition),
+        Kind::Hop { .. } | Kind::Unnest { .. } => inputs[0].covers(condition),
         Kind::Aggregate(aggregate) => !aggregate.keys.is_empty() && only(&aggregate.keys, condition),
         Kind::Over(Over { partition, .. }) | Kind::Session { partition, .. } => only(partition, condition),
         _ => false,
@@ -154,7 +157,7 @@ fn find_keys(node: &mut Node, symbols: &mut Symbols<'_>) -> Result<()> {
     let mut ids = Vec::new();
     for (input, keys) in node.inputs.iter_mut().zip(sides) {
         let computed;
-        (*input, computed) = symbols.computed(std::mem::replace(input, Node::empty()), "JOIN_KEY", keys)?;
+        (*input, computed) = symbols.computed(input.take(), "JOIN_KEY", keys)?;
         ids.push(computed);
     }
     join.keys = ids[0].iter().zip(&ids[1]).map(|(left, right)| [left.clone(), right.clone()]).collect();
@@ -163,7 +166,10 @@ fn find_keys(node: &mut Node, symbols: &mut Symbols<'_>) -> Result<()> {
 
 /// The left and the right key of an equality, converted so that equal values have equal bytes.
 fn key_pair(condition: &Expression, inputs: &[Node], symbols: &Symbols<'_>) -> Result<Option<[Expression; 2]>> {
-    let Expression::Binary { operator: Operator::Equal, left, right } = condition else { return Ok(None) };
+    let Expression::Binary { operator: operator @ (Operator::Equal | Operator::NotDistinct), left, right } = condition
+    else {
+        return Ok(None);
+    };
     let fits = |pair: &[&Expression; 2]| pair.iter().zip(inputs).all(|(key, input)| input.covers(key));
     let Some([left, right]) = [[&**left, &**right], [&**right, &**left]].into_iter().find(fits) else {
         return Ok(None);
@@ -172,7 +178,16 @@ fn key_pair(condition: &Expression, inputs: &[Node], symbols: &Symbols<'_>) -> R
     // Nested values can contain nulls, and are compared by their own rules.
     let is_plain = |one: &SqlType| !matches!(one, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
     let Some(common) = types.and_then(|(left, right)| wider(&left, &right)).filter(is_plain) else { return Ok(None) };
-    Ok(Some([symbols.cast(left.clone(), &common)?, symbols.cast(right.clone(), &common)?]))
+    let key = |side: &Expression| {
+        let key = symbols.key(symbols.cast(side.clone(), &common)?)?;
+        // A null key matches nothing, but an array that contains a null matches its like.
+        Ok::<_, crate::catalog::StatementError>(if *operator == Operator::Equal {
+            key
+        } else {
+            Expression::Array(vec![key])
+        })
+    };
+    Ok(Some([key(left)?, key(right)?]))
 }
 
 /// As [`prune`], but the result has no other columns.
@@ -188,7 +203,7 @@ fn project(mut computed: Vec<Sql>, mut input: Node, columns: Vec<Column>) -> Nod
         let inlined = |id: &str| input.columns.iter().zip(inner).find(|(own, _)| own.0 == id).map(|(_, sql)| &sql.0);
         let is_column = |expression: &Expression| matches!(expression, Expression::Column { .. });
         let is_cheap = |sql: &Sql| is_column(&sql.0) || ids_of(&sql.0).all(|id| inlined(&id).is_some_and(is_column));
-        if computed.iter().all(is_cheap) {
+        if computed.iter().all(is_cheap) && !input.kind.is_volatile() {
             for Sql(expression) in &mut computed {
                 *expression = rewrite(expression, &mut |part| match part {
                     Expression::Column { name, .. } => inlined(name).cloned(),
@@ -243,6 +258,10 @@ fn requirements(node: &mut Node, needed: &Ids) -> (Ids, Vec<Column>) {
             wanted.insert(time.clone());
             added = node.columns.split_off(first_added);
         }
+        kind @ Kind::Unnest { .. } => {
+            wanted.extend(kind.expressions().into_iter().flat_map(|sql| ids_of(&sql.0)));
+            added = node.columns.split_off(first_added);
+        }
         Kind::Session { time, partition, .. } => {
             wanted.extend(partition.iter().chain([&*time]).cloned());
             added = node.columns.split_off(first_added);
@@ -255,8 +274,7 @@ fn requirements(node: &mut Node, needed: &Ids) -> (Ids, Vec<Column>) {
             let mut results = node.columns.split_off(aggregate.keys.len());
             retain(&mut aggregate.calls, &mut results, needed);
             node.columns.append(&mut results);
-            let arguments = aggregate.calls.iter().filter_map(|call| Some(call.argument.as_ref()?.0.clone()));
-            wanted = arguments.chain(aggregate.keys.iter().cloned()).collect();
+            wanted = aggregate.calls.iter().flat_map(Call::ids).chain(&aggregate.keys).cloned().collect();
         }
         Kind::Over(over) => {
             added = node.columns.split_off(first_added);
@@ -266,7 +284,8 @@ fn requirements(node: &mut Node, needed: &Ids) -> (Ids, Vec<Column>) {
                     WindowFunction::Offset { column, default, .. } => {
                         wanted.extend(default.iter().chain([column]).cloned())
                     }
-                    WindowFunction::Aggregate(call, _) => wanted.extend(call.argument.iter().map(|one| one.0.clone())),
+                    WindowFunction::Aggregate(call, _) => wanted.extend(call.ids().cloned()),
+                    WindowFunction::Value { column, .. } => _ = wanted.insert(column.clone()),
                     _ => {}
                 }
             }
@@ -283,8 +302,8 @@ fn finish(mut node: Node, needed: &Ids, added: Vec<Column>) -> Node {
         Kind::Project(computed) => return project(std::mem::take(computed), node.inputs.remove(0), node.columns),
         Kind::Scan { .. } | Kind::Empty | Kind::Aggregate(_) => return node,
         Kind::Latest { .. } => columns.truncate(columns.len() - VERSION_FIELDS.len()),
-        // Without its time, equal rows of a session are stored once.
-        Kind::Session { .. } => columns.retain(|column| needed.contains(&column.0)),
+        // Without its time, equal rows of a session are stored once. An element needs no copy of its array.
+        Kind::Session { .. } | Kind::Unnest { .. } => columns.retain(|column| needed.contains(&column.0)),
         Kind::Join(join) if join.kind != JoinKind::Mark => columns.extend(node.inputs[1].columns.iter().cloned()),
         _ => {}
     }

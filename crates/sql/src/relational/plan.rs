@@ -1,13 +1,16 @@
-//! [`Plan`]: the operators of a relational query. A view stores its plan as JSON, so these types are a stored format.
+//! [`Plan`]: the operators of a standard query. A view stores its plan as JSON, so these types are a stored format.
 //!
 //! Every column has an ID that is unique within its query. An operator that passes a column on keeps its ID.
 
 use serde::{Deserialize, Serialize};
 
+use crate::ast::relational::{Exclusion, FrameUnits};
 use crate::ast::{Expression, SortOrder, SourceKind};
 use crate::catalog::Source;
 use crate::expression::Scope;
-use crate::parser::{Types, parse_expression, parse_type};
+use crate::functions::Rules;
+use crate::parser::{Types, parse_expression};
+use crate::planner::{is_volatile, rewrite};
 use crate::types::{Field, SqlType};
 
 /// The fields that follow the columns of a table's record: whether it is a tombstone, its partition and its timestamp.
@@ -21,8 +24,14 @@ pub(crate) struct Plan {
     pub(super) operators: Vec<Operator>,
     /// The names of the result's columns. A pull query has further ones, which are only needed for sorting.
     pub(crate) names: Vec<String>,
-    /// Whether expressions follow the rules for topics.
-    pub(super) is_standard: bool,
+    /// In version 1, whether all sources are topics, which had rules of their own.
+    #[serde(default, rename = "is_standard", skip_serializing)]
+    pub(super) reads_only_topics: bool,
+    #[serde(skip)]
+    pub(super) is_version_1: bool,
+    /// Whether the query selects `*`, and so has to show all fields of its records.
+    #[serde(skip)]
+    pub(super) has_wildcard: bool,
     /// For each stage, whether all its rows go to one task.
     pub(super) single_stages: Vec<bool>,
     /// The columns by which a pull query is sorted.
@@ -72,6 +81,11 @@ pub(super) enum Kind {
     AtMostOne(String),
     /// Computes each column.
     Project(Vec<Sql>),
+    /// Repeats a row for each element of its longest set, with that element of each set and optionally its number.
+    Unnest {
+        sets: Vec<Set>,
+        has_ordinality: bool,
+    },
     /// Appends the start and end of each window that contains the row.
     Hop {
         time: String,
@@ -92,6 +106,10 @@ pub(super) enum Kind {
     Combine(Aggregate),
     /// Has the keys, and then the result of each call. Its input is a `Combine` once the plan is lowered.
     Aggregate(Aggregate),
+    /// `Combine` and `Aggregate` in one step, for a pull query.
+    Group(Aggregate),
+    /// Appends its number to each row of a pull query, up to a limit.
+    Number(Option<i64>),
     /// Appends the result of each window function.
     Over(Over),
     /// Keeps the first row of each partition of an input that never retracts, and appends the row number 1.
@@ -109,6 +127,14 @@ pub(super) enum Kind {
         columns: Vec<String>,
         key: OutputKey,
     },
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) enum Set {
+    /// A call of a table function.
+    Function(Sql),
+    /// The start, the end and the step of `GENERATE_SERIES`.
+    Series(Vec<Sql>),
 }
 
 /// How the rows of a result get their record keys.
@@ -177,9 +203,20 @@ pub(super) struct Call {
     /// `None` counts rows.
     pub(super) argument: Option<Column>,
     pub(super) is_distinct: bool,
+    /// The arguments after the first one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) others: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) constants: Vec<Sql>,
+    /// The order in which the function gets its rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) order: Vec<(String, SortOrder)>,
+    /// It gets only the rows in which this column is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) filter: Option<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Function {
     Count,
     Sum,
@@ -188,6 +225,21 @@ pub(super) enum Function {
     Max,
     /// The value of a scalar subquery. It is null if there is more than one row.
     Only,
+    /// With `is_root`, the standard deviation.
+    Variance {
+        is_sample: bool,
+        is_root: bool,
+    },
+    BitAnd,
+    BitOr,
+    BitXor,
+    ArrayAgg,
+    StringAgg,
+    PercentileCont,
+    PercentileDisc,
+    Mode,
+    /// One of ksqlDB's functions, by its name.
+    Registered(String),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -212,6 +264,15 @@ pub(super) enum WindowFunction {
         default: Option<String>,
     },
     Aggregate(Call, Frame),
+    /// The value in a row of the frame, by its position from 1 on, or else in the last one.
+    Value {
+        column: String,
+        position: Option<i64>,
+        frame: Frame,
+    },
+    Ntile(i64),
+    PercentRank,
+    CumeDist,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -226,6 +287,13 @@ pub(super) enum Frame {
     Range {
         preceding: Option<i64>,
     },
+    /// Any other frame. Its bounds are offsets from the current row; `None` is unbounded.
+    General {
+        units: FrameUnits,
+        start: Option<i64>,
+        end: Option<i64>,
+        exclusion: Option<Exclusion>,
+    },
 }
 
 impl JoinKind {
@@ -239,9 +307,72 @@ impl WindowFunction {
     pub(super) fn is_ranking(&self) -> bool {
         matches!(self, Self::RowNumber | Self::Rank | Self::DenseRank)
     }
+
+    /// Whether its result can differ between rows with equal sort keys.
+    pub(super) fn counts_rows(&self) -> bool {
+        !matches!(self, Self::Rank | Self::DenseRank | Self::Aggregate(_, Frame::Partition | Frame::Range { .. }))
+    }
+}
+
+impl Over {
+    /// Whether its functions are computed from whole partitions, instead of from the rows near a change.
+    pub(super) fn reads_partitions(&self) -> bool {
+        self.functions.iter().any(|function| match function {
+            WindowFunction::Aggregate(call, frame) => {
+                call.function.needs_values() || matches!(frame, Frame::General { .. })
+            }
+            WindowFunction::Offset { .. } => false,
+            other => !other.is_ranking(),
+        })
+    }
+}
+
+impl Function {
+    /// Whether it has no accumulator, and is computed from all values of its group.
+    pub(super) fn needs_values(&self) -> bool {
+        !matches!(self, Self::Count | Self::Sum | Self::Avg | Self::Variance { .. }) && !self.is_extreme()
+    }
+
+    pub(super) fn is_extreme(&self) -> bool {
+        matches!(self, Self::Min | Self::Max | Self::Only)
+    }
+
+    pub(super) fn depends_on_order(&self) -> bool {
+        matches!(self, Self::ArrayAgg | Self::StringAgg | Self::Registered(_))
+    }
+}
+
+impl Call {
+    pub(super) fn new(function: Function, argument: Option<Column>) -> Self {
+        let (others, constants, order) = Default::default();
+        Self { function, argument, is_distinct: false, others, constants, order, filter: None }
+    }
+
+    /// The IDs of the columns that it reads.
+    pub(super) fn ids(&self) -> impl Iterator<Item = &String> {
+        let arguments = self.argument.iter().map(|argument| &argument.0).chain(&self.others);
+        arguments.chain(self.order.iter().map(|(id, _)| id)).chain(&self.filter)
+    }
 }
 
 impl Kind {
+    /// The expressions that it evaluates for a row.
+    pub(super) fn expressions(&self) -> Vec<&Sql> {
+        match self {
+            Self::Filter(condition) => vec![condition],
+            Self::Project(all) | Self::Join(Join { conditions: all, .. }) => all.iter().collect(),
+            Self::Unnest { sets, .. } => Vec::from_iter(sets.iter().flat_map(|set| match set {
+                Set::Function(call) => std::slice::from_ref(call),
+                Set::Series(all) => all,
+            })),
+            _ => Vec::new(),
+        }
+    }
+
+    pub(super) fn is_volatile(&self) -> bool {
+        self.expressions().iter().any(|sql| is_volatile(&sql.0))
+    }
+
     /// Whether it releases its state by the watermark.
     pub(super) fn closes(&self) -> bool {
         match self {
@@ -256,6 +387,51 @@ impl Kind {
 }
 
 impl Plan {
+    /// The meaning of its expressions. A view computes a row again to retract it, so that must never change.
+    pub(crate) fn rules(&self) -> Rules {
+        match (self.is_version_1, self.reads_only_topics) {
+            (false, _) => Rules::Standard,
+            (true, false) => Rules::StoredView,
+            (true, true) => Rules::StoredTopicView,
+        }
+    }
+
+    /// Whether it is that of a pull query.
+    pub(super) fn is_batch(&self) -> bool {
+        matches!(self.operators.last(), Some(Operator { kind: Kind::Output { key: OutputKey::None, .. }, .. }))
+    }
+
+    /// Gives `TIMESTAMP`, which is stored as text, its meaning in standard SQL.
+    pub(super) fn standardize(&mut self) {
+        fn casts(expression: &Expression) -> Expression {
+            rewrite(expression, &mut |part| match part {
+                Expression::Cast(value, to) => Some(Expression::Cast(Box::new(casts(value)), to.in_standard_sql())),
+                _ => None,
+            })
+        }
+        for Operator { kind, columns, .. } in &mut self.operators {
+            let (mut expressions, mut calls) = (&mut [][..], Vec::new());
+            match kind {
+                Kind::Filter(condition) => expressions = std::slice::from_mut(condition),
+                Kind::Project(all) | Kind::Join(Join { conditions: all, .. }) => expressions = all,
+                Kind::Combine(aggregate) | Kind::Aggregate(aggregate) => calls.extend(&mut aggregate.calls),
+                Kind::Over(over) => calls.extend(over.functions.iter_mut().filter_map(|function| match function {
+                    WindowFunction::Aggregate(call, _) => Some(call),
+                    _ => None,
+                })),
+                _ => {}
+            }
+            expressions.iter_mut().for_each(|sql| sql.0 = casts(&sql.0));
+            let arguments = calls.into_iter().filter_map(|call| call.argument.as_mut());
+            columns.iter_mut().chain(arguments).for_each(|column| column.1 = column.1.in_standard_sql());
+        }
+    }
+
+    /// A source with the types that the plan reads.
+    pub(crate) fn typed(&self, source: &Source) -> Source {
+        if self.is_version_1 { source.clone() } else { source.in_standard_sql() }
+    }
+
     /// The columns of the result.
     pub(crate) fn fields(&self) -> Vec<Field> {
         let columns = self.operators.last().into_iter().flat_map(|output| &output.columns);
@@ -292,7 +468,7 @@ impl Plan {
 
     /// Whether a source has what the plan of a view reads from an input.
     pub(crate) fn fits(&self, input: usize, source: &Source) -> bool {
-        let (all, mut used) = (source.schema.for_query(source.is_windowed()), self.fields_of(input));
+        let (all, mut used) = (self.typed(source).schema.for_query(source.is_windowed()), self.fields_of(input));
         let versions = used.extract_if(.., |field| VERSION_FIELDS.iter().any(|(name, _)| *name == field.name)).count();
         // A source of a WITH query that is never used has no scan.
         (used.is_empty() || (versions > 0) == (source.kind == SourceKind::Table))
@@ -343,7 +519,8 @@ mod type_text {
     use serde::de::Error as _;
     use serde::{Deserialize as _, Deserializer, Serializer};
 
-    use super::{SqlType, parse_type};
+    use crate::parser::parse_type;
+    use crate::types::SqlType;
 
     pub(super) fn serialize<S: Serializer>(sql_type: &SqlType, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(sql_type)

@@ -19,6 +19,8 @@ pub(super) struct Time {
     /// In a row, all columns of one group have the same sum, like the start and end of a window.
     pub(super) group: usize,
     pub(super) lag_ms: i64,
+    /// Whether it is a bound of a time window. Grouping by any other time must not make a row late.
+    pub(super) is_window: bool,
 }
 
 /// The time columns of an operator, by ID.
@@ -30,9 +32,9 @@ impl Times {
         self.0.get(id).map(|time| Closing { column: id.to_owned(), lag_ms: time.lag_ms })
     }
 
-    /// The first time column among some keys.
+    /// The first bound of a time window among some keys.
     pub(super) fn closing_among(&self, keys: &[String]) -> Option<Closing> {
-        keys.iter().find_map(|id| self.closing(id))
+        keys.iter().filter(|id| self.0.get(*id).is_some_and(|time| time.is_window)).find_map(|id| self.closing(id))
     }
 
     /// The columns that keep their bound after an operator that accepts changes until `delay_ms` after `closing`.
@@ -60,7 +62,7 @@ fn shifted<'e>(expression: &'e Expression, symbols: &Symbols<'_>) -> Option<(&'e
         let ms = match symbols.constant(operand)? {
             Value::Integer(ms) => ms.into(),
             Value::Bigint(ms) => ms,
-            other => Interval::of(&other).filter(|interval| interval.months == 0)?.ms,
+            other => Interval::of(&other).filter(|interval| interval.months == 0 && interval.micros() % 1_000 == 0)?.ms,
         };
         (-MAX_OFFSET_MS..=MAX_OFFSET_MS).contains(&ms).then_some(ms)
     };

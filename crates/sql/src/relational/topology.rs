@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_client::TopicPartition;
 use ottla_client::producer::partition_of_key;
 use ottla_env::error_class::DataError;
 use ottla_streams::batch::{BatchContext, BatchProcessor, BatchStage};
@@ -20,7 +21,7 @@ use crate::causes::PROCESSING_ERROR;
 use crate::expression::COMPARED_AS_TEXT;
 use crate::formats::{Layout, Part, ReadError, RowSerde};
 use crate::registry::reading_source;
-use crate::scan::{Outcome as Read, ReaderSettings, Record, SourceReader};
+use crate::scan::{Outcome as Read, ReaderSettings, Record, SKIP_UNREADABLE, SourceReader, located, skips_unreadable};
 use crate::topology::{Environment, Logger, Outcome, Row};
 use crate::types::Field;
 use crate::value::Value;
@@ -43,6 +44,9 @@ struct View {
     values: RowSerde,
     logger: Logger,
     fails_on_row_time: bool,
+    skips_unreadable: bool,
+    /// Where the source partitions ended when the view was created.
+    history: BTreeMap<TopicPartition, i64>,
 }
 
 struct ViewSource {
@@ -132,21 +136,26 @@ impl View {
         for (index, (source, input)) in sources.iter().zip(&mut definition.inputs).enumerate() {
             let all = definition.plan.fields_of(index);
             let version = |field: &Field| VERSION_FIELDS.iter().position(|(name, _)| *name == field.name);
-            let read =
-                Vec::from_iter(all.iter().filter(|field| version(field).is_none()).map(|field| field.name.clone()));
+            let reading = definition.plan.reading(index);
+            let read = reading.fields.clone();
             let position = |field: &Field| match version(field) {
                 Some(index) => read.len() + index,
                 None => read.iter().position(|name| *name == field.name).unwrap_or(0),
             };
             let inferred = input.topic.as_mut().map(|topic| topic.json.take());
-            let settings = ReaderSettings::new(source, &read, inferred, environment)?;
+            let settings = ReaderSettings::new(definition.plan.typed(source), reading, inferred, environment)?;
             let (topic, is_table) = (source.topic.name.clone(), source.kind == SourceKind::Table);
             inputs.push(ViewSource { topic, is_table, settings, fields: all.iter().map(position).collect() });
         }
         let (format, wrapping) = (output.value.format.clone(), output.value.wrapping);
         let layout = Layout { part: Part::Value, format, wrapping, columns: definition.plan.fields() };
         Ok(Self {
-            program: Arc::new(Program::new(&definition.plan, sources.len(), environment.functions)?),
+            program: Arc::new(Program::new(
+                &definition.plan,
+                sources.len(),
+                environment.functions,
+                environment.settings.properties(),
+            )?),
             inputs,
             stage_partitions: definition.stage_partitions(),
             grace_ms: definition.grace_ms,
@@ -155,6 +164,8 @@ impl View {
             values: layout.serde(environment.schemas.clone())?.with_standard_text(),
             logger: Logger { log: Arc::clone(&environment.log), query: query.into(), step: "View".into() },
             fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),
+            skips_unreadable: definition.is_outdated() || skips_unreadable(environment.settings),
+            history: crate::planner::history(environment.settings),
         })
     }
 }
@@ -179,6 +190,8 @@ struct ViewTask {
     /// The record that was read last: the rows of its inputs and its position, or the changes for a stage.
     rows: Vec<(usize, Row)>,
     position: (i32, i64),
+    /// Where its source partition ended when the view was created.
+    history_end: i64,
     /// Whether an input has left that record out.
     is_skipped: bool,
     gaps: Gaps,
@@ -197,6 +210,7 @@ impl ViewTask {
             stage_topics: Vec::new(),
             rows: Vec::new(),
             position: (0, 0),
+            history_end: 0,
             is_skipped: false,
             gaps: Gaps::default(),
             waiting_since_ms: None,
@@ -236,15 +250,25 @@ impl ViewTask {
             match reading_source(|| reader.read(&Record { partition, offset, timestamp_ms, key, value, headers })) {
                 Ok(Read::Skipped(cause)) => skip(cause),
                 Ok(read) => {
-                    let version =
-                        [Value::Boolean(value.is_none()), Value::Integer(partition), Value::Bigint(timestamp_ms)];
+                    let version = [
+                        Value::Boolean(matches!(read, Read::Tombstone)),
+                        Value::Integer(partition),
+                        Value::Bigint(timestamp_ms),
+                    ];
                     let field = |index: &usize| reader.field(*index).unwrap_or_else(|beyond| &version[beyond]).clone();
                     self.rows.push((*index, input.fields.iter().map(field).collect()));
-                    time_ms = if let Read::Row { time_ms } = read { Some(time_ms) } else { None };
+                    time_ms = if let Read::Row { time_ms } = read { time_ms } else { None };
                 }
                 Err(ReadError::Registry(cause)) => return Err(DataError::retriable(cause).into()),
                 Err(ReadError::RowTime(cause)) if view.fails_on_row_time => {
                     return Err(DataError::needs_operator(cause).into());
+                }
+                Err(ReadError::RowTime(cause) | ReadError::Invalid(cause)) if !view.skips_unreadable => {
+                    let remedy = format!(
+                        "To skip such records, drop the view, run SET '{SKIP_UNREADABLE}'='true'; and create it again"
+                    );
+                    let cause = located(&cause, &input.topic, self.position);
+                    return Err(DataError::needs_operator(format!("{cause}. {remedy}")).into());
                 }
                 Err(ReadError::RowTime(cause)) => skip(&cause),
                 Err(ReadError::Invalid(cause)) => {
@@ -253,6 +277,7 @@ impl ViewTask {
                 }
                 Err(ReadError::Mismatch(cause)) => {
                     let remedy = "The columns were inferred from a sample. Declare them with CREATE STREAM, and create the view again";
+                    let cause = located(&cause, &input.topic, self.position);
                     return Err(DataError::needs_operator(format!("{cause}. {remedy}")).into());
                 }
             }
@@ -266,7 +291,10 @@ impl ViewTask {
         match invalid.filter(|_| self.rows.is_empty()) {
             // The deserialization exception handler decides whether the view continues.
             Some(cause) => Err(DataError::invalid_record(cause).into()),
-            None => Ok(times.first().copied().flatten()),
+            // A record that existed at the creation of the view must not make another one late.
+            None => {
+                Ok(times.first().copied().flatten().map(|time_ms| if offset < self.history_end { 0 } else { time_ms }))
+            }
         }
     }
 }
@@ -277,6 +305,10 @@ impl BatchProcessor for ViewTask {
         self.stage_topics = (0..partitions.len()).map(|stage| context.internal_topic(&stage_topic(stage))).collect();
         let stage = if let Reads::Stage(stage) = self.reads { Some(stage) } else { None };
         let place = TaskPlace { stage, partition: context.partition(), partitions };
+        if let Reads::Source { inputs, .. } = &self.reads {
+            let partition = TopicPartition::new(self.view.inputs[inputs[0]].topic.as_str(), context.partition());
+            self.history_end = self.view.history.get(&partition).copied().unwrap_or(0);
+        }
         self.gaps = Gaps(context.metadata(LAST_OFFSET).zip(context.metadata(LAST_TIMESTAMP)));
         self.dataflow = Some(Dataflow::new(Arc::clone(&self.view.program), Some(place)));
         self.drive(context, |dataflow, host| dataflow.restore(host))
@@ -300,7 +332,7 @@ impl BatchProcessor for ViewTask {
                 }
                 self.waiting_since_ms.take().into_iter().for_each(|since_ms| context.note_delay(since_ms));
                 dataflow.set_origin(format_args!("{}-{}-{}", inputs[0], self.position.0, self.position.1));
-                self.rows.drain(..).for_each(|(input, row)| dataflow.add(input, row));
+                self.rows.drain(..).for_each(|(input, mut row)| dataflow.add(input, &mut row));
             }
         }
         self.drive(context, |dataflow, host| dataflow.run(host).map(drop))

@@ -2,13 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use super::evaluate::Columns;
+use super::worker::Columns;
 use crate::ast::{Expression, Operator, SourceKind};
 use crate::catalog::Source;
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME};
 use crate::expression::compile;
-use crate::functions::{Registry, Rules, milliseconds};
-use crate::planner::visit;
+use crate::functions::{Registry, Rules};
+use crate::planner::is_volatile;
+use crate::time::DAY_MS;
 use crate::value::Value;
 
 const ALL: RangeInclusive<i64> = i64::MIN..=i64::MAX;
@@ -29,28 +30,19 @@ pub(crate) struct Limits {
     pub(crate) timestamps: RangeInclusive<i64>,
 }
 
-/// The value of an integer or time expression that is the same for all rows, and under all rules that define it.
+/// The value of an integer, or the milliseconds of a time, if an expression has the same one for all rows.
 fn constant(expression: &Expression, functions: &Registry) -> Option<i64> {
-    let mut is_random = false;
-    visit(expression, &mut |part| {
-        is_random |=
-            matches!(part, Expression::Call { name, .. } if matches!(name.to_uppercase().as_str(), "RANDOM" | "UUID"));
-        !is_random
-    });
-    let scope = Columns { fields: Vec::new(), functions, is_analytic: false, checks: None };
-    let mut values = Rules::ALL.into_iter().filter_map(|rules| {
-        match compile(expression, &scope, functions.with_rules(rules)).ok()?.evaluate(&[]).ok()? {
-            Value::Integer(number) => Some(number.into()),
-            other => milliseconds(&other),
-        }
-    });
-    values.next().filter(|first| !is_random && values.all(|other| other == *first))
+    let compiled = compile(expression, &Columns(&[], None), functions.with_rules(Rules::Standard)).ok()?;
+    match compiled.evaluate(&[]).ok().filter(|_| !is_volatile(expression))? {
+        Value::Integer(number) => Some(number.into()),
+        Value::Bigint(number) => Some(number),
+        Value::Date(days) => Some(i64::from(days) * DAY_MS),
+        Value::Micros(micros) => (micros % 1_000 == 0).then_some(micros / 1_000),
+        _ => None,
+    }
 }
 
 impl Bounds {
-    /// Matches no record.
-    pub(crate) const NONE: Self = Self::Or(Vec::new());
-
     /// Without a source, the bounds are those of an undeclared topic.
     pub(crate) fn new(filter: &Expression, source: Option<&Source>, functions: &Registry) -> Self {
         let of = |part: &Expression| Self::new(part, source, functions);
@@ -84,8 +76,10 @@ impl Bounds {
             (other, Expression::Column { name, .. }) => (name.as_str(), other, true),
             _ => return None,
         };
-        // With a TIMESTAMP column, ROWTIME is not the timestamp that brokers index.
-        if !(matches!(name, ROWPARTITION | ROWOFFSET)
+        // With a TIMESTAMP column, ROWTIME is not the timestamp that brokers index. In a table, a record at any
+        // position can replace a matching row.
+        let is_table = source.is_some_and(|source| source.kind == SourceKind::Table);
+        if !(matches!(name, ROWPARTITION | ROWOFFSET) && !is_table
             || (name == ROWTIME && source.is_none_or(|source| source.timestamp.is_none())))
         {
             return None;
@@ -99,8 +93,7 @@ impl Bounds {
             (Operator::GreaterOrEqual, false) | (Operator::LessOrEqual, true) => (value, i64::MAX),
             _ => return None,
         };
-        // In a table, any later record can replace a matching row.
-        let last = if source.is_some_and(|source| source.kind == SourceKind::Table) { i64::MAX } else { high };
+        let last = if is_table { i64::MAX } else { high };
         Some(match name {
             ROWPARTITION => Self::Partitions(low..=high),
             ROWOFFSET => Self::Records(Limits { offsets: low..=last, timestamps: ALL }),

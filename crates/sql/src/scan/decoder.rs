@@ -9,9 +9,11 @@ use ottla_streams::Header;
 
 use super::sample::{Inferred, VALUE};
 use crate::ast::{Expression, SourceKind};
+use crate::catalog::schema::ROWTIME;
 use crate::catalog::{Source, StatementError, WindowType};
 use crate::formats::{FormatError, FormatName, JsonColumns, Layout, Part, ReadError, RowSerde, WindowedKey};
-use crate::planner::ScanPlan;
+use crate::planner::column;
+use crate::relational::Reading;
 use crate::time::{Pattern, Zone};
 use crate::topology::{Additions, NO_ROW_TIME, row_time, used_fields};
 use crate::types::{Field, SqlType};
@@ -81,33 +83,42 @@ pub(super) struct Decoder {
     time_at: usize,
     /// The index and format of the `TIMESTAMP` column.
     timestamp: Option<(usize, Option<Arc<Pattern>>, Zone)>,
-    /// The indexes of all used columns.
-    pub(super) used: Vec<usize>,
+    /// Whether a record without a valid event time is an error, and whether one with an unreadable time is.
+    pub(super) requires_time: bool,
+    uses_time: bool,
+    /// All columns of a record, and the indexes of the [fields](Reading::fields) among them.
+    pub(super) columns: Vec<Field>,
+    pub(super) fields: Vec<usize>,
     pub(super) warnings: Vec<Diagnostic>,
 }
 
 impl Decoder {
     /// May block on the schema registry.
     pub(super) fn new(
-        plan: &ScanPlan,
+        reading: &Reading,
         source: &Source,
         inferred: Option<Inferred>,
         schemas: Option<&Arc<dyn SchemaStore>>,
         zone: Option<&Zone>,
     ) -> Result<Self, StatementError> {
+        let input = Vec::from_iter(source.schema.for_query(source.is_windowed()).value().cloned());
+        let position = |name: &String| {
+            let found = input.iter().position(|field| field.name == *name);
+            found.ok_or_else(|| StatementError(format!("{} has no column {name}.", source.name)))
+        };
+        let fields = reading.fields.iter().map(position).collect::<Result<_, _>>()?;
         let indexes = |expressions: &[&Expression]| {
-            let used = used_fields(&plan.input, expressions);
+            let used = used_fields(&input, expressions);
             let mut used = used.iter().peekable();
             Vec::from_iter(
-                (0..plan.input.len())
-                    .filter(|index| used.next_if(|field| field.name == plan.input[*index].name).is_some()),
+                (0..input.len()).filter(|index| used.next_if(|field| field.name == input[*index].name).is_some()),
             )
         };
-        let time =
-            source.timestamp.as_ref().map(|column| Expression::Column { source: None, name: column.name.clone() });
-        let mut all = plan.over_input();
-        all.extend(&time);
-        let (used, filtered) = (indexes(&all), indexes(&Vec::from_iter(plan.filter.iter().chain(&time))));
+        let uses_time = reading.checks_all || reading.fields.iter().any(|field| field == ROWTIME);
+        let time = source.timestamp.as_ref().filter(|time| uses_time || reading.fields.contains(&time.name));
+        let time = time.map(|time| column(&time.name));
+        let all = Vec::from_iter(reading.uses.iter().chain(&time));
+        let (used, filtered) = (indexes(&all), indexes(&Vec::from_iter(reading.filter.iter().chain(&time))));
         let (coding, columns) = (&source.topic.value, Vec::from_iter(source.schema.value().cloned()));
         let (headers_at, used_values) = (columns.len(), used_fields(&columns, &all));
         let time_at = headers_at + source.schema.headers().count();
@@ -124,14 +135,17 @@ impl Decoder {
             // The key column of a topic can be a whole Protobuf message.
             layout.wrapping = source.topic.key.wrapping;
         }
-        let uses_key = !is_topic
+        let uses_key = reading.checks_all && !is_topic
             || source.kind == SourceKind::Table
             || used.iter().any(|index| *index >= time_at + PSEUDO_COLUMNS);
-        let key = match raw(&layout) {
+        let mut key = match raw(&layout) {
             _ if !uses_key => Codec::Unused,
             Some(field) => Codec::Raw(field),
             None => serde(&layout)?,
         };
+        if let (Codec::Serde(serde), false) = (&mut key, reading.checks_all) {
+            serde.add_key_defaults();
+        }
         let window =
             source.topic.window.map(|window| match window.size.filter(|_| window.kind != WindowType::Session) {
                 Some(size) => WindowedKey::Time { size_ms: i64::try_from(size.as_millis()).unwrap_or(i64::MAX) },
@@ -148,7 +162,7 @@ impl Decoder {
             let uses_raw = json_columns < headers_at && used.contains(&json_columns);
             // A query that uses VALUE and no field also sees the records that are not JSON.
             if let Some(mut object) = object.filter(|_| !uses_raw || used_values.len() > 1) {
-                object.restrict(&used_values, plan.has_wildcard);
+                object.restrict(&used_values, reading.has_wildcard);
                 object.warnings(&mut warnings);
                 json = Some(JsonColumns::inferred(object));
             }
@@ -156,9 +170,8 @@ impl Decoder {
         } else if json.is_some() {
             Codec::Unused
         } else if let Some(reader) = inferred.and_then(|inferred| inferred.reader) {
-            warnings.extend(reader.truncation_warning(&used_values));
             let registry = schemas.cloned();
-            Codec::Serde(Box::new(RowSerde::resolving(&layout, registry, &reader, &used_values, plan.has_wildcard)?))
+            Codec::Serde(Box::new(RowSerde::resolving(&layout, registry, &reader, &used_values, reading.has_wildcard)?))
         } else if used_values != layout.columns
             && let Some(partial) = RowSerde::partial(&layout, schemas.cloned(), &used_values)?
         {
@@ -166,9 +179,9 @@ impl Decoder {
         } else {
             serde(&layout)?
         };
-        // All queries on a declared source skip the same records. Any JSON value is a valid STRING.
-        let is_early =
-            |index: &usize| filtered.contains(index) || (!is_topic && plan.input[*index].sql_type != SqlType::String);
+        // Any JSON value is a valid STRING.
+        let is_checked = |index: usize| reading.checks_all && !is_topic && input[index].sql_type != SqlType::String;
+        let is_early = |index: &usize| filtered.contains(index) || is_checked(*index);
         let (early, late) =
             (0..json_columns).filter(|index| is_early(index) || used.contains(index)).partition(is_early);
 
@@ -190,7 +203,10 @@ impl Decoder {
             headers_at,
             time_at,
             timestamp,
-            used,
+            requires_time: reading.checks_all,
+            uses_time,
+            columns: input,
+            fields,
             warnings,
         })
     }
@@ -217,6 +233,32 @@ impl Decoder {
         Ok(())
     }
 
+    /// The value of a record, unless it is null. So is the JSON text `null`, which some producers write for a delete.
+    #[inline]
+    pub(super) fn value_of<'r>(&self, record: &Record<'r>) -> Option<&'r [u8]> {
+        record.value.filter(|bytes| self.json.is_none() || !JsonColumns::is_null(bytes))
+    }
+
+    /// The event time of a row that has been read, if it can advance a watermark.
+    pub(super) fn event_time(&self, row: &[Value]) -> Option<i64> {
+        if let Value::Bigint(time_ms @ 0..) = row[self.time_at] { Some(time_ms) } else { None }
+    }
+
+    /// `ROWTIME`, given the value of the `TIMESTAMP` column.
+    fn row_time(&self, value: &Value, pattern: Option<&Pattern>, zone: &Zone) -> Result<Value, ReadError> {
+        let time = match value {
+            Value::Micros(micros) => Ok(micros.div_euclid(1_000)),
+            other => row_time(Some(other), pattern, zone),
+        };
+        match time.and_then(
+            |time| if time < 0 && self.requires_time { Err("it is before 1970".to_owned()) } else { Ok(time) },
+        ) {
+            Ok(time) => Ok(Value::Bigint(time)),
+            Err(_) if !self.requires_time && (value.is_null() || !self.uses_time) => Ok(Value::Null),
+            Err(cause) => Err(ReadError::RowTime(format!("{NO_ROW_TIME}: {cause}"))),
+        }
+    }
+
     /// Reads at least the columns of the filter. Returns the argument for [`Self::read_rest`].
     pub(super) fn read_value<'r>(
         &mut self,
@@ -235,13 +277,10 @@ impl Decoder {
             self.additions.headers(&mut headers, record.headers);
             row[self.headers_at..self.time_at].swap_with_slice(&mut headers);
         }
-        let time = match &self.timestamp {
-            None => record.timestamp_ms,
-            Some((index, pattern, zone)) => row_time(row.get(*index), pattern.as_deref(), zone)
-                .and_then(|time| if time < 0 { Err("it is before 1970".to_owned()) } else { Ok(time) })
-                .map_err(|cause| ReadError::RowTime(format!("{NO_ROW_TIME}: {cause}")))?,
+        row[self.time_at] = match &self.timestamp {
+            None => Value::Bigint(record.timestamp_ms),
+            Some((index, pattern, zone)) => self.row_time(&row[*index], pattern.as_deref(), zone)?,
         };
-        row[self.time_at] = Value::Bigint(time);
         row[self.time_at + 1] = Value::Integer(record.partition);
         row[self.time_at + 2] = Value::Bigint(record.offset);
         Ok(text)

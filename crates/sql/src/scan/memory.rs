@@ -1,4 +1,4 @@
-//! [`Memory`]: accounts for the rows that a scan holds.
+//! [`Memory`]: accounts for the rows that a pull query holds.
 
 use crate::value::Value;
 
@@ -15,10 +15,6 @@ pub(crate) type Reserve = Box<dyn FnMut(usize, &str) -> Result<(), String> + Sen
 pub(crate) struct Memory {
     limit: usize,
     state: usize,
-    /// Rows that are ready for the client. Only the server's limit applies to them.
-    pub(super) output: usize,
-    /// The hashes of a table's keys, which have their own limit.
-    keys: usize,
     reserved: usize,
     reserve: Reserve,
 }
@@ -38,12 +34,22 @@ pub(super) fn value_weight(value: &Value) -> usize {
 
 impl Memory {
     pub(crate) fn new(limit: usize, reserve: Reserve) -> Self {
-        Self { limit, state: 0, output: 0, keys: 0, reserved: 0, reserve }
+        Self { limit, state: 0, reserved: 0, reserve }
     }
 
-    pub(super) fn grow(&mut self, bytes: usize, what: &str) -> Result<(), String> {
-        self.state += bytes;
-        if self.state > self.limit {
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// The bytes that the limit leaves beside the state.
+    pub(crate) fn spare(&self) -> usize {
+        self.limit.saturating_sub(self.state)
+    }
+
+    /// Sets the size of the state, most of which is for `what`. Only the server's limit applies to the `ready` rows.
+    pub(crate) fn set(&mut self, (state, what): (usize, &str), ready: usize) -> Result<(), String> {
+        self.state = state;
+        if state > self.limit {
             return Err(format!(
                 "The query needs more memory for its {what} than the {} bytes of {MEMORY_MAX}. Select fewer rows with \
                  {}, or raise the limit: ALTER SYSTEM '{MEMORY_MAX}'='{}';",
@@ -52,38 +58,9 @@ impl Memory {
                 self.limit.saturating_mul(4)
             ));
         }
-        self.cover(what)
-    }
-
-    /// The bytes that the limit leaves beside the state.
-    pub(super) fn spare(&self) -> usize {
-        self.limit.saturating_sub(self.state)
-    }
-
-    /// Replaces the size of the state.
-    pub(crate) fn set_state(&mut self, bytes: usize, what: &str) -> Result<(), String> {
-        self.state = 0;
-        self.grow(bytes, what)
-    }
-
-    pub(super) fn shrink(&mut self, bytes: usize) {
-        self.state = self.state.saturating_sub(bytes);
-    }
-
-    pub(super) fn grow_output(&mut self, bytes: usize) -> Result<(), String> {
-        self.output += bytes;
-        self.cover("rows")
-    }
-
-    pub(super) fn set_keys(&mut self, bytes: usize) -> Result<(), String> {
-        self.keys = bytes;
-        self.cover("table keys")
-    }
-
-    fn cover(&mut self, what: &str) -> Result<(), String> {
-        if self.state + self.output + self.keys > self.reserved {
-            self.reserved = (self.state + self.output + self.keys).next_multiple_of(STEP);
-            (self.reserve)(self.reserved, what)?;
+        if state + ready > self.reserved {
+            self.reserved = (state + ready).next_multiple_of(STEP);
+            (self.reserve)(self.reserved, if ready > state { "rows" } else { what })?;
         }
         Ok(())
     }

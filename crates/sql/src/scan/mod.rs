@@ -1,26 +1,16 @@
-//! [`Scan`]: computes a pull query from records. The server fetches them and sends the rows.
+//! [`Scan`]: turns the records of one source into the rows that a pull query reads. The server fetches the records.
 //!
 //! ```text
-//! record ── decoder ── latest row of each key ── WHERE ──┬── groups ── HAVING ──┬── output ── rows
-//!                      (tables only)                     └── table functions ───┘
+//! record ── decoder ── filter ── the row of each key (tables only) ── rows
 //! ```
-//! The rows of a subquery go to the `WHERE` of the enclosing query.
 
-mod blocks;
 mod bounds;
-mod collected;
 mod decoder;
-mod evaluate;
-mod groups;
-mod key_set;
 mod memory;
-mod output;
-mod packed_key;
-mod placement;
 mod reader;
 mod retention;
 mod sample;
-mod stage;
+mod table;
 mod worker;
 
 pub(crate) use bounds::Bounds;
@@ -30,40 +20,38 @@ pub(crate) use reader::{Outcome, ReaderSettings, SourceReader};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};
 pub(crate) use worker::{DECODED_BYTES, Decoded, Worker};
 
-use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
-use hashbrown::HashMap;
 use ottla_env::diagnostic::Diagnostic;
 
 use crate::ast::SourceKind;
 use crate::catalog::{Source, StatementError};
 use crate::causes::Causes;
-use crate::expression::ValueChecks;
 use crate::formats::ReadError;
-use crate::functions::{Rules, limit};
-use crate::planner::{Mistakes, ScanPlan};
-use crate::topology::{Environment, Key, Row};
-use crate::types::Field;
+use crate::functions::limit;
+use crate::planner::Settings;
+use crate::relational::{Program, Reading};
+use crate::topology::{Environment, Row};
 use crate::value::Value;
-use decoder::Decoder;
-use evaluate::Evaluator;
-use placement::Placement;
 use retention::Retention;
-use stage::Stage;
+use table::{Contents, Table};
+use worker::Failure;
 
-/// The size of the ready rows at which the caller should take them.
-const OUTPUT_BYTES: usize = 512 << 10;
+/// The property that makes a standard query skip the records that it cannot read.
+pub(crate) const SKIP_UNREADABLE: &str = "ottla.sql.query.skip.unreadable.records";
+
+pub(crate) fn skips_unreadable(settings: &Settings) -> bool {
+    settings.get(SKIP_UNREADABLE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Adds the position of a record to a message.
+pub(crate) fn located(message: &str, topic: &str, (partition, offset): (i32, i64)) -> String {
+    format!("{message:.1000} (at partition {partition}, offset {offset} of {topic})")
+}
 
 pub(crate) struct Options {
-    /// Whether ksqlDB lacks this kind of query. An overflow or another error then fails it.
-    pub(crate) is_standard: bool,
-    /// Whether a record that cannot be deserialized fails the query.
-    pub(crate) fails_on_invalid: bool,
     /// For a topic without a stream or table.
     pub(crate) inferred: Option<Inferred>,
-    pub(crate) memory: Memory,
     /// How long the query that writes a windowed table retains its windows.
     pub(crate) retention: Option<Duration>,
     /// The number of other threads that may decode records.
@@ -72,163 +60,110 @@ pub(crate) struct Options {
 
 pub(crate) struct Scan {
     pub(crate) skipped: Causes,
-    pub(crate) checks: Arc<ValueChecks>,
     /// The caller takes them.
     pub(crate) workers: Vec<Worker>,
-    decoder: Decoder,
-    fails_on_invalid: bool,
-    fails_on_row_time: bool,
-    /// Whether the source is a topic without a stream or table.
-    is_topic: bool,
-    rules: Rules,
-    row: Row,
-    /// For a table, the offset and the used columns of each key's latest record in the current partition.
-    latest: Option<HashMap<Key, (i64, Row)>>,
-    /// The table rows of a completed partition, in descending order of offsets.
-    pending: Vec<(i64, Row)>,
-    placement: Placement,
+    /// Decodes the records that no other worker has decoded.
+    own: Worker,
+    topic: String,
+    skips_unreadable: bool,
+    /// The fields of the last row, and the partition and offset of its record.
+    pub(crate) row: Row,
+    position: (i32, i64),
+    table: Option<Table>,
     retention: Option<Retention>,
-    /// The query that reads the records.
-    first: Stage,
-    /// The enclosing queries, each of which reads the result of the previous one.
-    outer: Vec<Stage>,
-    mistakes: Mistakes,
-    evaluator: Evaluator,
-    memory: Memory,
-}
-
-/// Why a record has no effect.
-enum Failure {
-    Read(ReadError),
-    Skip(&'static str),
-    Query(String),
-}
-
-impl From<ReadError> for Failure {
-    fn from(error: ReadError) -> Self {
-        Self::Read(error)
-    }
-}
-
-impl From<String> for Failure {
-    fn from(message: String) -> Self {
-        Self::Query(message)
-    }
 }
 
 impl Scan {
-    /// Compiles a plan. Like [`Self::add`], it may block on the schema registry.
+    /// Like [`Self::add`], it may block on the schema registry.
     pub(crate) fn new(
-        plan: &ScanPlan,
+        (reading, program): (&Reading, &Program),
         source: &Source,
         environment: &Environment<'_>,
-        options: Options,
+        Options { inferred, retention, workers }: Options,
     ) -> Result<Self, StatementError> {
-        let Options { is_standard, fails_on_invalid, inferred, memory, retention, workers } = options;
-        let (mut mistakes, checks) = (Mistakes::default(), Arc::new(ValueChecks::default()));
-        let (version, is_topic) = (environment.settings.rules(), inferred.is_some());
-        let rules = if is_standard { version.for_analytic_pull(is_topic) } else { version.for_plain_pull(is_topic) };
-        let first = Stage::new(plan, environment, rules, is_standard, &mut mistakes, &checks)?;
-        let (schemas, zone) = (environment.schemas.as_ref(), environment.functions.time_zone());
-        let decoder = || Decoder::new(plan, source, inferred.clone(), schemas, zone);
-        let worker = |_| decoder().map(|decoder| Worker::new(decoder, first.filter.clone(), plan.input.len()));
+        let worker = || Worker::new(reading, source, inferred.clone(), environment, &program.checks);
         Ok(Self {
-            rules,
-            workers: (0..workers).map(worker).collect::<Result<_, _>>()?,
-            first,
-            outer: Vec::new(),
-            mistakes,
-            checks,
             skipped: Causes::default(),
-            is_topic,
-            decoder: decoder()?,
-            fails_on_invalid,
-            fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),
-            row: vec![Value::Null; plan.input.len()],
-            latest: (source.kind == SourceKind::Table).then(HashMap::new),
-            pending: Vec::new(),
-            placement: Placement::default(),
+            own: worker()?,
+            workers: (0..workers).map(|_| worker()).collect::<Result<_, _>>()?,
+            topic: source.topic.name.clone(),
+            skips_unreadable: skips_unreadable(environment.settings),
+            row: vec![Value::Null; reading.fields.len()],
+            position: (0, 0),
+            table: (source.kind == SourceKind::Table).then(Table::new),
             retention: retention.map(|retention| Retention::new(retention, source)),
-            evaluator: Evaluator { is_analytic: is_standard, position: None, errors: Causes::default() },
-            memory,
         })
     }
 
-    /// Makes the query so far a subquery of another one.
-    pub(crate) fn enclose(&mut self, plan: &ScanPlan, environment: &Environment<'_>) -> Result<(), StatementError> {
-        self.outer.last_mut().unwrap_or(&mut self.first).output.is_subquery = true;
-        let stage = Stage::new(plan, environment, self.rules, true, &mut self.mistakes, &self.checks)?;
-        if stage.rejects_all {
-            std::iter::once(&mut self.first).chain(&mut self.outer).for_each(Stage::disable);
-        }
-        self.outer.push(stage);
-        Ok(())
+    /// Processes the next record of a partition, with what a worker has made of it. Returns whether it has made a
+    /// [row](Self::row). An error ends the query.
+    #[inline]
+    pub(crate) fn add(&mut self, record: &Record<'_>, decoded: &mut Decoded) -> Result<bool, String> {
+        self.position = (record.partition, record.offset);
+        let outcome = match (decoded.next(&mut self.row), &self.table) {
+            (Some(is_match), None) => return Ok(is_match),
+            (None, None) => limit::of_row(|| self.own.read(record, &mut self.row)),
+            (is_match, Some(_)) => limit::of_row(|| self.update_table(record, is_match)).map(|()| false),
+        };
+        outcome.or_else(|failure| self.skip(failure).map(|()| false).map_err(|message| self.located(&message)))
     }
 
-    /// Processes the next record of a partition, with what a worker has made of it. An error ends the query.
-    pub(crate) fn add(&mut self, record: &Record<'_>, decoded: &mut Decoded) -> Result<(), String> {
-        let is_match = decoded.next(&self.decoder.used, &mut self.row);
-        let position = Some((record.partition, record.offset));
-        self.evaluator.position = position;
-        match limit::of_row(|| self.process(record, is_match)) {
-            Ok(()) => {}
-            Err(Failure::Query(message)) => return Err(message),
-            Err(Failure::Skip(cause)) => self.skipped.add(cause, position),
-            Err(Failure::Read(ReadError::RowTime(cause))) if self.fails_on_row_time => {
-                return Err(self.evaluator.located(&cause));
+    /// Counts a record as skipped, or returns the error with which it ends the query.
+    fn skip(&mut self, failure: Failure) -> Result<(), String> {
+        let cause = match failure {
+            Failure::Absent(cause) => cause.to_owned(),
+            Failure::Read(ReadError::Invalid(cause) | ReadError::RowTime(cause) | ReadError::Mismatch(cause))
+                if self.skips_unreadable =>
+            {
+                cause
             }
-            Err(Failure::Read(ReadError::RowTime(cause))) => self.skipped.add(&cause, position),
-            Err(Failure::Read(ReadError::Registry(cause))) => return Err(self.evaluator.located(&cause)),
-            Err(Failure::Read(ReadError::Invalid(cause))) => {
-                if self.fails_on_invalid {
-                    return Err(self.evaluator.located(&cause));
-                }
-                self.skipped.add(&cause, position);
-            }
-            Err(Failure::Read(ReadError::Mismatch(cause))) => {
-                return Err(format!(
-                    "{}. The columns were inferred from a sample. Infer them from all records with \
-                     SET '{SAMPLE_RECORDS}'='-1'; or declare them with CREATE STREAM",
-                    self.evaluator.located(&cause)
-                ));
-            }
+            failure => return Err(failure.into_message()),
+        };
+        if self.is_first_pass() {
+            self.skipped.add(&cause, Some(self.position));
         }
         Ok(())
     }
 
-    /// Processes the only input of a query without `FROM`.
-    pub(crate) fn add_empty_row(&mut self) -> Result<(), String> {
-        if self.evaluator.holds(self.first.filter.as_deref(), &self.row)? {
-            limit::of_row(|| self.forward())?;
-        }
-        Ok(())
+    /// Adds the position of the last record or row to a message.
+    pub(crate) fn located(&self, message: &str) -> String {
+        located(message, &self.topic, self.position)
     }
 
-    /// `is_match` is the result of the filter, if a worker has decoded the record.
-    fn process(&mut self, record: &Record<'_>, is_match: Option<bool>) -> Result<(), Failure> {
-        if let (Some(is_match), None) = (is_match, &self.latest) {
-            return if is_match { Ok(self.forward()?) } else { Ok(()) };
+    /// Replaces or deletes the row of a key. `is_match` is the result of the filter, if a worker has decoded the
+    /// record.
+    fn update_table(&mut self, record: &Record<'_>, is_match: Option<bool>) -> Result<(), Failure> {
+        if record.key.is_none() {
+            return Err(Failure::Absent("The key is null"));
         }
-        self.decoder.read_key(record, &mut self.row)?;
+        let (key, Some(table)) = (self.own.read_key(record)?, &mut self.table) else { return Ok(()) };
         if let Some(retention) = &mut self.retention {
-            retention.observe(record.partition, &self.row);
-            if retention.is_expired(&self.row) {
-                return Ok(());
-            }
-            if self.latest.as_ref().is_some_and(|latest| latest.len() >= retention.sweep_at) {
-                self.remove_expired();
+            retention.observe(record.partition, key);
+            if table.keys() >= retention.sweep_at {
+                table.remove_keys(key.len(), |key| retention.is_expired(key));
+                retention.sweep_at = (2 * table.keys()).max(16);
             }
         }
-        if self.latest.is_some() {
-            return self.update_table(record, is_match);
+        if self.retention.as_ref().is_some_and(|retention| retention.is_expired(key)) || !table.select(key) {
+            return Ok(());
         }
-        let Some(value) = record.value else { return Err(Failure::Skip("The value is null")) };
-        let text = self.decoder.read_value(record, value, &mut self.row)?;
-        if self.evaluator.holds(self.first.filter.as_deref(), &self.row)? {
-            self.decoder.read_rest(text, &mut self.row)?;
-            self.forward()?;
-        }
+        let contents = match is_match.map_or_else(|| self.own.read_value(record, &mut self.row), Ok) {
+            Ok(true) => Contents::Row(self.row.iter()),
+            Ok(false) | Err(Failure::Absent(_)) => Contents::Absent,
+            Err(failure @ Failure::Read(ReadError::Registry(_))) => return Err(failure),
+            // As in a view, a skipped record leaves the row of its key as it is.
+            Err(failure @ Failure::Read(_)) if self.skips_unreadable => return Err(failure),
+            Err(failure) => Contents::Error(failure.into_message()),
+        };
+        table.put(record, contents);
         Ok(())
+    }
+
+    /// The memory of a table's rows, after leaving keys to later passes until they fit in `room`, if that is possible.
+    pub(crate) fn fit(&mut self, room: usize) -> usize {
+        let Some(table) = &mut self.table else { return 0 };
+        while table.bytes > room && table.keys() > 0 && table.shrink() {}
+        table.bytes
     }
 
     pub(crate) fn expires_windows(&self) -> bool {
@@ -237,166 +172,48 @@ impl Scan {
 
     /// Looks at a record from the end of the next partition, so that windows that have expired by then take no memory.
     pub(crate) fn preview(&mut self, record: &Record<'_>) {
-        if let Some(retention) = &mut self.retention
-            && limit::of_row(|| self.decoder.read_key(record, &mut self.row)).is_ok()
-        {
-            retention.observe(record.partition, &self.row);
+        if let Some(retention) = &mut self.retention {
+            limit::of_row(|| {
+                self.own.read_key(record).into_iter().for_each(|key| retention.observe(record.partition, key))
+            });
         }
     }
 
-    fn remove_expired(&mut self) {
-        let (Some(retention), Some(latest)) = (&mut self.retention, &mut self.latest) else { return };
-        for (key, (_, row)) in latest.extract_if(|key, _| retention.is_expired(key)) {
-            self.memory.shrink(table_key_weight(&key) + weight(&row));
+    pub(crate) fn end_partition(&mut self) {
+        let Some(table) = &mut self.table else { return };
+        if let Some(retention) = &mut self.retention {
+            table.remove_keys(self.own.key_width(), |key| retention.is_expired(key));
+            retention.end_partition();
         }
-        retention.sweep_at = (2 * latest.len()).max(latest.capacity() / 2);
+        table.end_partition();
     }
 
-    /// Replaces or deletes the row of a key. Rows that the filter rejects are not kept.
-    fn update_table(&mut self, record: &Record<'_>, is_match: Option<bool>) -> Result<(), Failure> {
-        let Some(latest) = self.latest.as_mut().filter(|_| record.key.is_some()) else {
-            return Err(Failure::Skip("The key is null"));
+    /// Processes one key of a table after the last partition. Returns `None` if there is none left, and otherwise
+    /// whether it has made a [row](Self::row).
+    pub(crate) fn drain(&mut self) -> Result<Option<bool>, String> {
+        let Some((position, contents)) = self.table.as_mut().and_then(|table| table.next_row(self.row.len())) else {
+            return Ok(None);
         };
-        self.placement.add(record.key.unwrap_or_default(), record.partition, record.offset);
-        self.memory.set_keys(self.placement.bytes())?;
-        let mut read = || -> Result<Option<Row>, ReadError> {
-            let Some(value) = record.value.filter(|_| is_match != Some(false)) else { return Ok(None) };
-            if is_match.is_none() {
-                let text = self.decoder.read_value(record, value, &mut self.row)?;
-                // An error matters only if the row is still the latest at the end, when the filter runs again.
-                if !self.evaluator.holds(self.first.filter.as_deref(), &self.row).unwrap_or(true) {
-                    return Ok(None);
-                }
-                self.decoder.read_rest(text, &mut self.row)?;
-            }
-            Ok(Some(Row::from_iter(self.decoder.used.iter().map(|index| self.row[*index].clone()))))
-        };
-        // As in ksqlDB, a table keeps its row after an invalid record. A lookup in a topic sees only the latest record.
-        let kept = match read() {
-            Err(error) if !self.is_topic => return Err(error.into()),
-            kept => kept,
-        };
-        let key = &self.row[self.decoder.key_at()..];
-        if let Some((_, old)) = latest.remove(key) {
-            self.memory.shrink(table_key_weight(key) + weight(&old));
+        self.position = position;
+        match contents {
+            Contents::Absent => return Ok(Some(false)),
+            Contents::Error(message) => return Err(self.located(&message)),
+            Contents::Row(row) => self.row = row,
         }
-        if let Some(row) = kept? {
-            self.memory.grow(table_key_weight(key) + weight(&row), "table rows")?;
-            latest.insert(key.to_vec(), (record.offset, row));
-        }
-        Ok(())
+        Ok(Some(true))
     }
 
-    /// Passes the current row to the clauses after `WHERE`.
-    fn forward(&mut self) -> Result<(), String> {
-        self.first.add(&mut self.row, &mut self.evaluator, &mut self.memory)
+    pub(crate) fn is_first_pass(&self) -> bool {
+        self.table.as_ref().is_none_or(Table::is_first_pass)
     }
 
-    /// Passes one row of a subquery to the enclosing query. Returns false if no row is waiting.
-    ///
-    /// Later stages go first, so that rows do not accumulate between the stages.
-    #[inline]
-    pub(crate) fn advance_subquery(&mut self) -> Result<bool, String> {
-        for index in (0..self.outer.len()).rev() {
-            let inner = if index == 0 { &mut self.first } else { &mut self.outer[index - 1] };
-            let Some(mut row) = inner.output.ready.pop_front() else { continue };
-            self.memory.shrink(weight(&row));
-            let stage = &mut self.outer[index];
-            if stage.output.left > 0 && self.evaluator.holds(stage.filter.as_deref(), &row)? {
-                limit::of_row(|| stage.add(&mut row, &mut self.evaluator, &mut self.memory))?;
-            }
-            return Ok(true);
-        }
-        Ok(false)
+    /// Whether the records must be read again, for further keys of a table.
+    pub(crate) fn next_pass(&mut self) -> bool {
+        self.table.as_mut().is_some_and(Table::next_pass)
     }
 
-    /// Processes one row of a table after the last record of a partition. Returns false if there is none left.
-    pub(crate) fn drain_partition(&mut self) -> Result<bool, String> {
-        self.remove_expired();
-        if let Some(latest) = self.latest.as_mut().filter(|latest| !latest.is_empty()) {
-            for (key, row) in std::mem::take(latest) {
-                self.memory.shrink(table_key_weight(&key));
-                self.pending.push(row);
-            }
-            self.pending.sort_unstable_by_key(|(offset, _)| std::cmp::Reverse(*offset));
-        }
-        let Some((offset, values)) = self.pending.pop() else { return Ok(false) };
-        self.memory.shrink(weight(&values));
-        self.evaluator.position = self.evaluator.position.map(|(partition, _)| (partition, offset));
-        for (index, value) in self.decoder.used.iter().zip(values) {
-            self.row[*index] = value;
-        }
-        if self.evaluator.holds(self.first.filter.as_deref(), &self.row)? {
-            limit::of_row(|| self.forward())?;
-        }
-        Ok(true)
+    /// The warnings about inferred columns, which are known before the first record.
+    pub(crate) fn warnings(&self) -> &[Diagnostic] {
+        self.own.warnings()
     }
-
-    /// Processes one group or sorted row after the last partition. Returns false if there is none left.
-    pub(crate) fn drain(&mut self) -> Result<bool, String> {
-        self.evaluator.position = None;
-        for stage in std::iter::once(&mut self.first).chain(&mut self.outer) {
-            if stage.drain(&mut self.evaluator, &mut self.memory)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    pub(crate) fn is_standard(&self) -> bool {
-        self.evaluator.is_analytic
-    }
-
-    /// The warnings about inferred columns and expressions, which are known before the first record.
-    pub(crate) fn plan_warnings(&self) -> impl Iterator<Item = &Diagnostic> {
-        self.decoder.warnings.iter().chain(&self.mistakes.warnings)
-    }
-
-    fn last(&self) -> &Stage {
-        self.outer.last().unwrap_or(&self.first)
-    }
-
-    /// The columns of the result.
-    pub(crate) fn fields(&self) -> &[Field] {
-        &self.last().fields
-    }
-
-    pub(crate) fn is_at_limit(&self) -> bool {
-        self.last().output.left == 0
-    }
-
-    /// False if no record can match, and once the query or a subquery has reached its limit.
-    pub(crate) fn needs_records(&self) -> bool {
-        !self.first.rejects_all && self.first.output.left > 0 && self.outer.iter().all(|stage| stage.output.left > 0)
-    }
-
-    /// The part of the memory limit that the state does not need yet.
-    pub(crate) fn spare_memory(&self) -> usize {
-        self.memory.spare()
-    }
-
-    /// Whether the caller should take the rows before it continues.
-    pub(crate) fn is_full(&self) -> bool {
-        self.memory.output >= OUTPUT_BYTES
-    }
-
-    pub(crate) fn take_rows(&mut self) -> VecDeque<Row> {
-        self.memory.output = 0;
-        std::mem::take(&mut self.outer.last_mut().unwrap_or(&mut self.first).output.ready)
-    }
-
-    /// The warnings about the records so far.
-    pub(crate) fn warnings(&self) -> Vec<Diagnostic> {
-        [
-            self.skipped.skip_warnings(),
-            self.evaluator.errors.error_warnings(),
-            Vec::from_iter(self.placement.warning.clone()),
-        ]
-        .concat()
-    }
-}
-
-/// The size of a table's key, with a spare slot in its hash table.
-fn table_key_weight(key: &[Value]) -> usize {
-    weight(key) + size_of::<(Key, (i64, Row))>()
 }

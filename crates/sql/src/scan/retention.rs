@@ -40,6 +40,10 @@ impl Retention {
         self.newest_ms = self.newest_ms.max(self.time_ms(key).unwrap_or(-1));
     }
 
+    pub(super) fn end_partition(&mut self) {
+        self.partition = -1;
+    }
+
     pub(super) fn is_expired(&self, key: &[Value]) -> bool {
         self.time_ms(key).is_some_and(|time_ms| time_ms <= self.newest_ms.saturating_sub(self.retention_ms))
     }

@@ -56,11 +56,6 @@ impl Sample {
         }
     }
 
-    /// Whether the values have a field that takes the name of the key column.
-    pub(crate) fn has_key_field(&self) -> bool {
-        self.object.fields().iter().any(|field| field.name.eq_ignore_ascii_case(KEY))
-    }
-
     /// Replaces the columns of a source's key and value if their format is `KAFKA`, and types the times of a schema.
     pub(crate) fn apply(self, source: &mut Source, reader: Option<Arc<ReaderSchema>>) -> Inferred {
         let raw = |name: &str, is_binary: bool| Field {

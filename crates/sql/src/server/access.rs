@@ -20,9 +20,12 @@ use super::command::CommandId;
 use super::fault::Fault;
 use super::metastore::{CommandStatus, Metastore};
 use crate::ast::{Parsed, Statement};
+use crate::catalog::PlainView;
 use crate::catalog::{Change, Source};
 use crate::parser::hides_built_in_type;
+use crate::parser::topic_names;
 use crate::planner::{Plan, Settings, Topics};
+use crate::relational::{Reference, references};
 use crate::value::Value;
 
 /// The code of ksqlDB for what the cluster does not allow.
@@ -132,6 +135,14 @@ impl Metastore {
             Some(Change::Drop { name }) => (None, Some(name)),
             _ => (None, None),
         };
+        // Replacing a plain view changes what its readers get, as writing its sources would.
+        let replaced = match &plan.change {
+            Some(Change::AddView(view)) => self.catalog.view(&view.name),
+            _ => name.and_then(|name| self.catalog.view(name)),
+        };
+        if replaced.is_some_and(|view| !self.may_use_view(actor, Operation::Write, view)) {
+            return Err(Fault::new(DENIED, "Permission Write is missing for a topic of the view"));
+        }
         changed.into_iter().for_each(|source| needs.own(source));
         if let Some(replaced) = name.and_then(|name| self.catalog.source(name)) {
             needs.own(replaced);
@@ -159,6 +170,21 @@ impl Metastore {
             }
         }
         Ok(())
+    }
+
+    /// Whether a list has a view that is not materialized.
+    pub(super) fn sees_view(&self, actor: &Actor, view: &PlainView) -> bool {
+        self.may_use_view(actor, Operation::Describe, view)
+    }
+
+    /// The name of a topic without a stream or table can have been folded to upper case.
+    fn may_use_view(&self, actor: &Actor, operation: Operation, view: &PlainView) -> bool {
+        references(&view.query, &self.catalog).iter().all(|Reference { name, text, .. }| {
+            match self.catalog.source(name) {
+                Some(source) => actor.sees(operation, &source.topic.name),
+                None => topic_names(name, text).iter().any(|topic| actor.sees(operation, topic)),
+            }
+        })
     }
 
     /// Whether a list has a query.

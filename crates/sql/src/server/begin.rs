@@ -9,55 +9,17 @@ use ottla_client::{Admin, TopicPartition};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time;
 use ottla_streams::runtime::InitialTopic;
-use serde::{Deserialize, Serialize};
 
 use super::metastore::Metastore;
 use crate::ast::SourceKind;
-use crate::planner::{QueryPlan, Settings, Topics};
+pub(super) use crate::planner::BEGIN;
+use crate::planner::{Begin, QueryPlan, Settings, Topics};
 
-/// The property with the ends, which is stored with the statement: `{"atMs": 1, "ends": {"orders": [12, 7]}}`.
-pub(super) const BEGIN: &str = "ksql.ottla.begin";
 /// How long the ends count. An older query without committed offsets has run before: the cluster has forgotten them
 /// (`offsets.retention.minutes`), and the query must not count its rows again.
 const MAX_AGE_MS: i64 = 24 * 60 * 60 * 1000;
 /// How long a statement waits for partitions without a leader. It outlasts the fencing of a broker.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Begin {
-    at_ms: i64,
-    ends: BTreeMap<String, Vec<i64>>,
-    /// The topics with offline partitions. Servers of 0.3.0 ignore them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    partial_ends: BTreeMap<String, Vec<Option<i64>>>,
-    /// The IDs of the topics, which reveal that one was recreated. Statements of 0.4.0 and earlier have none.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    topic_ids: BTreeMap<String, String>,
-}
-
-impl Begin {
-    /// `partitions` has the topic and the end of each partition, in the order of their numbers.
-    fn new<'a>(at_ms: i64, partitions: impl Iterator<Item = (&'a str, Option<i64>)>) -> Self {
-        let mut partial_ends = BTreeMap::<String, Vec<Option<i64>>>::new();
-        partitions.for_each(|(topic, end)| partial_ends.entry(topic.to_owned()).or_default().push(end));
-        let complete = partial_ends.extract_if(.., |_, ends| ends.iter().all(Option::is_some));
-        let ends = complete.map(|(topic, ends)| (topic, ends.into_iter().flatten().collect())).collect();
-        Self { at_ms, ends, partial_ends, topic_ids: BTreeMap::new() }
-    }
-
-    fn of(settings: &Settings) -> Option<Self> {
-        serde_json::from_str(settings.get(BEGIN)?).ok()
-    }
-
-    /// The known ends.
-    fn offsets(self) -> impl Iterator<Item = (TopicPartition, i64)> {
-        let complete = self.ends.into_iter().map(|(topic, ends)| (topic, Vec::from_iter(ends.into_iter().map(Some))));
-        complete.chain(self.partial_ends).flat_map(|(topic, ends)| {
-            (0..).zip(ends).filter_map(move |(number, end)| Some((TopicPartition::new(topic.as_str(), number), end?)))
-        })
-    }
-}
 
 /// The ends of the topics that a query reads, as a property. `None` if they are unknown.
 pub(super) async fn ends(admin: &Admin, query: &QueryPlan, topics: &Topics) -> Option<String> {

@@ -12,11 +12,13 @@ use super::session;
 use crate::ast::{QueryChange, SourceKind, Statement};
 use crate::catalog::schema::quoted;
 use crate::formats::STANDARD_TEXT;
-use crate::functions::{CHECKED_SUMS, EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION};
+use crate::functions::{EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION};
 use crate::planner::{FINAL_ACROSS_PARTITIONS, LATEST_DEFAULTS};
 
 /// The version of a record that ksqlDB's servers read.
 const VERSION: i32 = 18;
+/// Without this property, servers of 0.5 and earlier let the sums of a statement wrap around.
+const CHECKED_SUMS: (&str, &str) = ("ksql.ottla.sum.checked", "true");
 /// What the properties of a query's application begin with.
 pub(crate) const STREAMS: &str = "ksql.streams.";
 
@@ -119,12 +121,19 @@ fn source(kind: SourceKind) -> &'static str {
     }
 }
 
+/// To ksqlDB's clients, a materialized view is a table.
+fn view(is_materialized: bool) -> &'static str {
+    if is_materialized { "table" } else { "view" }
+}
+
 impl CommandId {
     /// The id of a statement; `None` if it changes nothing. `unique` names a change of a property.
     pub(crate) fn of(statement: &Statement, unique: impl FnOnce() -> String) -> Option<Self> {
         let (kind, entity, action) = match statement {
             Statement::CreateSource(create) => (source(create.kind), quoted(&create.name), "create"),
             Statement::CreateAs(create) => (source(create.kind), quoted(&create.name), "create"),
+            Statement::CreateView(create) => (view(create.is_materialized), quoted(&create.name), "create"),
+            Statement::DropView { is_materialized, name, .. } => (view(*is_materialized), name.clone(), "drop"),
             Statement::InsertInto { target, .. } => ("stream", quoted(target), "create"),
             Statement::DropSource { kind, name, .. } => (source(*kind), name.clone(), "drop"),
             Statement::AlterSource { kind, name, .. } => (source(*kind), name.clone(), "alter"),

@@ -170,7 +170,7 @@ impl DiskGuard {
                 }
                 (Verdict::Stop(cause), Some(running)) => {
                     if let Ok(streams) = &running.streams {
-                        streams.stop_full(StateFull::Topics(cause));
+                        streams.stop_with(ottla_streams::runtime::RuntimeError::StateFull(StateFull::Topics(cause)));
                     }
                 }
                 _ => {}

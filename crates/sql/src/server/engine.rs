@@ -269,7 +269,7 @@ impl Engine {
     ) -> Result<(CommandId, Arc<CommandStatus>, Vec<Diagnostic>), Fault> {
         // A view takes its permit once it has been planned, which needs permits for the topics that it infers.
         let needs_registry =
-            parsed.statement.as_view().is_none() && self.needs_registry(parsed, &self.settings(session));
+            parsed.statement.as_materialized_view().is_none() && self.needs_registry(parsed, &self.settings(session));
         let permit = self.registry_permit(needs_registry).await?;
         let place = Arc::clone(&self.places).acquire_owned().await.map_err(Fault::server)?;
         let (engine, parsed, session, actor) = (Arc::clone(self), parsed.clone(), session.clone(), actor.clone());
@@ -302,6 +302,7 @@ impl Engine {
         let refreshed = time::timeout(CLUSTER_PATIENCE, self.journal.refresh()).await;
         refreshed.map_err(|_| self.silent_cluster())??;
         let topics = self.topics().await?;
+        Box::pin(self.check_plain_view(parsed, session, &topics, &actor)).await?;
         let view = Box::pin(self.define_view(parsed, session, &topics, &actor)).await?;
         let settings = view.as_ref().map_or_else(|| self.settings(session), |view| view.settings(self));
         let session = view.as_ref().map_or(session, |view| &view.session);
@@ -320,10 +321,10 @@ impl Engine {
             .original_properties
             .extend(settings.get(VIEW_DEFINITION).map(|text| (VIEW_DEFINITION.to_owned(), text.to_owned())));
         let dropped_view = match &parsed.statement {
-            Statement::DropSource { name, .. } => self.journal.state().view_query(name).cloned(),
+            Statement::DropView { name, .. } => self.journal.state().view_query(name).cloned(),
             _ => None,
         };
-        let has_select = matches!(parsed.statement, Statement::CreateAs(_) | Statement::InsertInto { .. });
+        let has_select = parsed.statement.starts_query();
         if (has_select || matches!(parsed.statement, Statement::CreateSource(_)))
             && let Some(query) = self.journal.state().plan_for(&actor, &parsed, &settings, Some(&topics), 0)?.query
         {
@@ -413,8 +414,7 @@ impl Engine {
     /// Refuses a statement whose query would be one too many.
     fn check_count(&self, statement: &Statement, settings: &Settings) -> Result<(), Fault> {
         let most = settings.get(ACTIVE_LIMIT).and_then(|most| most.trim().parse().ok()).unwrap_or(MAX_PERSISTENT);
-        let starts_query = matches!(statement, Statement::CreateAs(_) | Statement::InsertInto { .. });
-        if !starts_query || self.journal.state().queries.len() < most {
+        if !statement.starts_query() || self.journal.state().queries.len() < most {
             return Ok(());
         }
         Err(Fault::statement(format!(
@@ -433,7 +433,9 @@ impl Engine {
     ) -> Result<Option<String>, Fault> {
         let plan = state.plan_for(actor, parsed, settings, Some(topics), 0)?;
         self.check_topics(&plan, &state.catalog).await?;
-        if let Some(topic) = plan.topic.as_ref().filter(|_| parsed.statement.as_view().is_some()) {
+        if let Some(topic) = plan.topic.as_ref().filter(|_| parsed.statement.as_materialized_view().is_some()) {
+            let brokers = self.admin.describe_cluster().await?.brokers.len();
+            self.queries.thread_limits.admit(state.queries.len(), brokers).map_err(Fault::statement)?;
             Box::pin(self.check_servers_run_views()).await?;
             Box::pin(self.check_view_topic(&topic.name, topics)).await?;
         }

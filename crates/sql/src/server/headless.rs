@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use ottla_client::admin::NewTopic;
 use ottla_client::rights::Actor;
 use ottla_env::{fs, task};
 
@@ -12,6 +13,7 @@ use super::fault::Fault;
 use super::metastore::Metastore;
 use crate::ast::Statement;
 use crate::parser::{Variables, parse, split};
+use crate::planner::LATEST_DEFAULTS;
 
 impl Engine {
     /// Creates the topics of the file's statements, and starts their queries.
@@ -29,6 +31,28 @@ impl Engine {
         Ok(())
     }
 
+    /// A query that an earlier release has started keeps the defaults of that time, with which it has built its state.
+    /// Any other gets the latest ones, and an empty topic that records this for the next start.
+    async fn with_defaults(&self, metastore: &Metastore, command: Command) -> Result<Command, Fault> {
+        let mut trial = metastore.clone();
+        let Ok((_, id)) = trial.execute(&command.clone().with_latest_defaults()) else { return Ok(command) };
+        let Some(query) = id.and_then(|id| trial.queries.get(&id)) else { return Ok(command.with_latest_defaults()) };
+        let application = query.application();
+        let marker = format!("{application}-defaults-{}", LATEST_DEFAULTS.1);
+        // Another server creates the marker before it commits, so the offsets must be read first.
+        let has_offsets = !self.admin.group_offsets(&application).await?.is_empty();
+        let topics = self.topics().await?;
+        if !topics.contains_key(&marker) {
+            let prefix = format!("{application}-");
+            if has_offsets || topics.keys().any(|topic| topic.starts_with(&prefix)) {
+                return Ok(command);
+            }
+            let topic = NewTopic { name: marker, partitions: Some(1), ..NewTopic::default() };
+            self.admin.create_topic_if_missing(topic, true).await?;
+        }
+        Ok(command.with_latest_defaults())
+    }
+
     async fn load_one(&self, metastore: &mut Metastore, session: &mut Session, text: &str) -> Result<(), Fault> {
         let parsed = parse(text, metastore.catalog.types(), &Variables::new());
         for parsed in parsed.map_err(|error| Fault::statement(error.to_string()))? {
@@ -37,7 +61,7 @@ impl Engine {
                     session.insert(name.clone(), value.clone());
                 }
                 Statement::UnsetProperty(name) => drop(session.remove(name)),
-                statement if statement.as_view().is_some() => {
+                Statement::CreateView(_) => {
                     return Err(Fault::statement(
                         "A queries file cannot create a materialized view, whose plan is stored in the command topic",
                     ));
@@ -50,6 +74,7 @@ impl Engine {
                     let parsed = self.complete(Arc::new(metastore.clone()), &parsed, &settings, &server).await?;
                     self.prepare(metastore, &parsed, &settings, &topics, &server).await?;
                     let command = Command::new(parsed.text.clone(), session, settings.properties().clone());
+                    let command = self.with_defaults(metastore, command).await?;
                     let (_, query) = metastore.execute(&command)?;
                     if query.is_some() {
                         metastore.count();

@@ -149,24 +149,16 @@ impl ProcessingLog for ServerLog {
     }
 }
 
-/// Collects the warnings of one lookup or push query for its result, and passes errors to the log of the server.
+/// Collects the warnings of one push query for its result, and passes errors to the log of the server.
 #[derive(Debug)]
 pub(crate) struct ResultLog {
     server: Arc<ServerLog>,
-    entry: Mutex<Entry>,
     pub(crate) checks: Arc<ValueChecks>,
 }
 
 impl ResultLog {
     pub(crate) fn new(server: &Arc<ServerLog>) -> Self {
-        Self { server: Arc::clone(server), entry: Mutex::default(), checks: Arc::default() }
-    }
-
-    /// The warnings at the end of a lookup.
-    pub(crate) fn warnings(&self) -> Vec<Diagnostic> {
-        let mut warnings = self.entry.lock().failed.error_warnings();
-        warnings.extend(self.checks.take());
-        warnings
+        Self { server: Arc::clone(server), checks: Arc::default() }
     }
 }
 
@@ -180,7 +172,6 @@ impl ProcessingLog for ResultLog {
     }
 
     fn error_with(&self, error: ProcessingError, outcome: Outcome) {
-        self.entry.lock().count(&error, outcome);
         self.server.error_with(error, outcome);
     }
 

@@ -11,6 +11,7 @@ use ottla_env::time::{self, Instant};
 use parking_lot::Mutex;
 
 use super::log::ServerLog;
+use super::recreated;
 use super::running::Running;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,7 +35,9 @@ pub(super) async fn watch(queries: &Mutex<BTreeMap<String, Arc<Running>>>, clust
         // The response may be older than a query that has started since the request.
         let (view, asked) = (cluster.view(), BTreeSet::from_iter(asked.iter().map(Weak::as_ptr)));
         for (id, running) in queries.lock().iter().filter(|(_, running)| asked.contains(&Arc::as_ptr(running))) {
-            running.state_sources.lock().check(view.cluster_id.as_deref(), &topics, || log.diagnostics(id));
+            for topic in running.state_sources.lock().recreated(view.cluster_id.as_deref(), &topics) {
+                recreated::handle(running, &topic, &log.diagnostics(id));
+            }
         }
         let before = std::mem::take(&mut offline_since);
         for topic in topics {

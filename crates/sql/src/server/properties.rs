@@ -136,11 +136,12 @@ pub(super) const STATEMENTS: &[Row] = rows! {
         "Whether a pull query with one bound on a STRING or BYTES key is allowed while table scans are disabled.";
     "ksql.query.pull.table.scan.enabled": Boolean = "true", Low, "Whether a pull query may read a whole table.";
     "ksql.query.pull.limit.clause.enabled": Boolean = "true", Low, "Whether pull queries may use `LIMIT`.";
-    "ottla.sql.expression.version": Int = "2", Low, "The version of expressions in new statements: 1 or 2. A stored query keeps its version, and the statements of `ksql.queries.file` default to 1.";
-    "ottla.sql.emit.final.across.partitions": Boolean = "true", Low, "Whether `EMIT FINAL` in new statements closes a window without a later row in its own partition. A stored query keeps its value, and the statements of `ksql.queries.file` default to `false`.";
-    "ottla.sql.query.memory.max.bytes": Long = "134217728", Medium, "The maximum memory of a pull query for groups, distinct values, sorted rows and table rows. A session can only lower it.";
+    "ottla.sql.expression.version": Int = "2", Low, "The version of expressions in new statements: 1 or 2. A query keeps the version with which it first ran.";
+    "ottla.sql.emit.final.across.partitions": Boolean = "true", Low, "Whether `EMIT FINAL` in new statements closes a window without a later row in its own partition. A query keeps the value with which it first ran.";
+    "ottla.sql.query.memory.max.bytes": Long = "134217728", Medium, "The maximum memory of a pull query for groups, joins and sorted rows. A session can only lower it.";
     "ottla.sql.query.lag.wait.ms": Long = none, Low, "How long a pull query waits for each stage of the persistent queries that write its source, before it answers with a warning. At most one hour. If not set, it waits 5 seconds, or 15 for a new query.";
     "ottla.sql.query.open.windows.enabled": Boolean = "true", Low, "Whether a pull query that reads the state of an `EMIT FINAL` table also returns the windows that have not been emitted, as in ksqlDB.";
+    "ottla.sql.query.skip.unreadable.records": Boolean = "false", Medium, "Whether a pull query, or a view that is created with it, skips the records that it cannot read instead of failing.";
     "ottla.sql.query.sample.records": Long = "10000", Low, "The number of records at each end of a topic from which a pull query infers JSON columns, or -1 for all records.";
     "ksql.functions.collect_list.limit": Int = "1000000", Low, "The maximum number of elements that `COLLECT_LIST` returns.";
     "ksql.functions.collect_set.limit": Int = "1000000", Low, "The maximum number of elements that `COLLECT_SET` returns.";

@@ -35,7 +35,7 @@ use crate::catalog::{Column, Place};
 use crate::causes::RECORDS_SKIPPED;
 use crate::expression::ValueChecks;
 use crate::formats::STANDARD_TEXT;
-use crate::functions::CHECKED_SUMS;
+
 use crate::planner::{self, Step};
 use crate::topology::{Environment, OutputRow, build_push_for};
 use crate::types::Field;
@@ -117,7 +117,7 @@ impl Engine {
         login: Option<&str>,
     ) -> Result<Rows, Fault> {
         let mut session = session.clone();
-        session.extend([CHECKED_SUMS, STANDARD_TEXT].map(|(name, value)| (name.to_owned(), value.to_owned())));
+        session.insert(STANDARD_TEXT.0.to_owned(), STANDARD_TEXT.1.to_owned());
         let (settings, topics) = (self.settings(&session), self.topics().await?);
         if let Statement::Query(query) = &parsed.statement {
             let (name, state) = (&query.from.source, self.journal.state());

@@ -52,7 +52,7 @@ pub(crate) struct Queries {
     pub(super) upstream: UpstreamCache,
     handlers: Handlers,
     starts: Starts,
-    thread_limits: ThreadLimits,
+    pub(super) thread_limits: ThreadLimits,
     /// Whether the queries are those of a file, which nobody can resume.
     is_headless: bool,
     /// Id of the cluster. It is known before the first query starts.
@@ -508,6 +508,9 @@ pub(super) fn streams_config(client: &ClientConfig, settings: &Settings, applica
     // After a crash, the query resumes within seconds instead of after the session timeout. A client tag needs no
     // permission, and Apache Kafka ignores it.
     config.client_tags.insert("ottla.group.reconnect.ms".to_owned(), "2000".to_owned());
+    if settings.has_exact_defaults() {
+        config.processing_guarantee = ottla_streams::runtime::ProcessingGuarantee::ExactlyOnceV2;
+    }
     let of_server = settings.properties().iter().filter_map(|(name, value)| Some((name.strip_prefix(STREAMS)?, value)));
     let of_session =
         settings.properties().iter().filter(|(name, _)| !name.starts_with("ksql.") && !name.starts_with("ottla.sql."));
@@ -517,6 +520,16 @@ pub(super) fn streams_config(client: &ClientConfig, settings: &Settings, applica
         if let Err(error) = config.set(own, super::session::current(own, value)) {
             tracing::warn!(%error, application, "ignored a query property");
         }
+    }
+    // One record from a wrong clock would make all later ones late.
+    let is_chosen = |property: &str| settings.properties().keys().any(|name| name.ends_with(property));
+    if settings.has_exact_defaults() && config.watermark_enable && !is_chosen("watermark.future.ignore") {
+        (config.watermark_future_ignore, config.prefers_stream_time) = (true, true);
+    }
+    // A transaction lasts for a commit interval, which was often chosen for queries without transactions.
+    let interval_ms = config.commit_interval().as_millis();
+    if settings.has_exact_defaults() && interval_ms > 5_000 && !is_chosen("transaction.timeout.ms") {
+        let _ = config.set("producer.transaction.timeout.ms", &(interval_ms + 10_000).to_string());
     }
     if settings.has_latest_defaults() {
         config.topic_configs.entry(TIMESTAMP_LIMIT.to_owned()).or_insert_with(|| NO_LIMIT.to_owned());

@@ -18,8 +18,6 @@ const SERVER_CONNECTIONS: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Readers {
     places: Arc<Semaphore>,
-    /// One more place, which long queries cannot take.
-    reserve: Arc<Semaphore>,
     limit: usize,
 }
 
@@ -28,7 +26,7 @@ impl Readers {
     pub(crate) fn new(share: Option<&Share>) -> Self {
         let connections = share.map_or(usize::MAX, |share| share.limits().connections);
         let limit = (connections.saturating_sub(SERVER_CONNECTIONS) / READER_CONNECTIONS).clamp(1, MAX_READERS);
-        Self { places: Arc::new(Semaphore::new(limit)), reserve: Arc::new(Semaphore::new(1)), limit }
+        Self { places: Arc::new(Semaphore::new(limit)), limit }
     }
 
     /// Takes a place, which the reader keeps until it ends.
@@ -38,14 +36,6 @@ impl Readers {
             || format!("A server can run at most {limit} push queries, including PRINT and pull queries on streams");
         Arc::clone(&self.places).try_acquire_owned().map_err(|_| Fault::new(40003, full()))
     }
-
-    /// Takes a place for a single fetch. It waits instead of failing if the server is busy.
-    pub(crate) async fn enter_briefly(&self) -> Result<OwnedSemaphorePermit, Fault> {
-        match self.enter() {
-            Ok(place) => Ok(place),
-            Err(_) => Arc::clone(&self.reserve).acquire_owned().await.map_err(Fault::server),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -53,19 +43,6 @@ mod tests {
     use ottla_env::share::Limits;
 
     use super::*;
-
-    #[test]
-    fn brief_reads_take_turns_while_queries_have_all_places() {
-        use futures_util::FutureExt as _;
-
-        let readers = Readers::new(None);
-        let _queries = Vec::from_iter((0..MAX_READERS).map(|_| readers.enter().unwrap()));
-        let first = readers.enter_briefly().now_or_never().unwrap().unwrap();
-        let mut second = Box::pin(readers.enter_briefly());
-        assert!(second.as_mut().now_or_never().is_none());
-        drop(first);
-        assert!(second.now_or_never().unwrap().is_ok());
-    }
 
     #[test]
     fn each_reader_has_two_connections_of_the_share() {

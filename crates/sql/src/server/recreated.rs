@@ -10,8 +10,10 @@ use ottla_client::Cluster;
 use ottla_client::cluster::TopicView;
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::time;
+use ottla_streams::runtime::RuntimeError;
 use serde::{Deserialize, Serialize};
 
+use super::running::Running;
 use crate::ast::SourceKind;
 use crate::planner::{Operation, QueryPlan, Settings, Step};
 
@@ -26,19 +28,21 @@ pub(super) struct StateSources {
     cluster: Option<String>,
     /// The ID of each topic, once it is known. A topic is removed when it has been reported.
     topics: BTreeMap<String, Option<String>>,
-    /// The topic of a materialized view. It is among `topics`, because only it has the rows.
-    #[serde(skip)]
-    view_topic: Option<String>,
 }
 
 impl StateSources {
-    /// Without stored IDs, the first ones that [`Self::check`] sees count as the original ones.
+    /// Without stored IDs, the first ones that [`Self::recreated`] sees count as the original ones.
     pub(super) fn of(plan: &QueryPlan, settings: Option<&Settings>) -> Self {
         let stored = settings.and_then(|settings| serde_json::from_str(settings.get(PROPERTY)?).ok());
         let mut sources: Self = stored.unwrap_or_default();
         sources.add(&plan.steps, false);
-        sources.view_topic = plan.view_topic().cloned();
-        sources.view_topic.iter().for_each(|topic| _ = sources.topics.entry(topic.clone()).or_default());
+        // All sources of a view reach its rows, and only its topic has them.
+        if let Some(topic) = plan.view_topic() {
+            plan.topics()
+                .into_iter()
+                .chain([topic.clone()])
+                .for_each(|topic| _ = sources.topics.entry(topic).or_default());
+        }
         sources
     }
 
@@ -65,31 +69,33 @@ impl StateSources {
         }
     }
 
-    /// Reports each recreated topic once.
-    pub(super) fn check(
-        &mut self,
-        cluster: Option<&str>,
-        current: &[Arc<TopicView>],
-        diagnostics: impl Fn() -> Diagnostics,
-    ) {
+    /// The topics that have been recreated. Each is returned once.
+    pub(super) fn recreated(&mut self, cluster: Option<&str>, current: &[Arc<TopicView>]) -> Vec<String> {
         self.learn(cluster, current);
         let is_recreated =
             |name: &String, id: &mut Option<String>| id_of(name, current).is_some_and(|now| Some(now) != *id);
-        for (topic, _) in self.topics.extract_if(.., is_recreated) {
-            diagnostics().report("source_replaced", &topic, |first| {
-                if self.view_topic.as_ref() == Some(&topic) {
-                    let message = format!("the topic {topic} was recreated, so the view has lost its earlier rows");
-                    return first.with_message(message).with_remedy("Drop the view, and create it again");
-                }
-                let message =
-                    format!("the topic {topic} was recreated, and results may still include rows of the deleted topic");
-                first.with_message(message).with_remedy(
-                    "To remove them, drop the query with its table or stream and any output topic, and create it again \
-                     with auto.offset.reset=earliest; for a view, run DROP and CREATE MATERIALIZED VIEW",
-                )
-            });
-        }
+        self.topics.extract_if(.., is_recreated).map(|(topic, _)| topic).collect()
     }
+}
+
+/// Stops a materialized view whose topic or source has been recreated. ksqlDB's queries continue, with a warning.
+pub(super) fn handle(running: &Running, topic: &str, diagnostics: &Diagnostics) {
+    if running.query.plan.is_view() {
+        let cause = format!("the topic {topic} was recreated. Drop the view, and create it again");
+        if let Ok(streams) = &running.streams {
+            streams.stop_with(RuntimeError::ShutdownRequested(cause.clone()));
+        }
+        running.invalid.get_or_init(|| cause);
+        return;
+    }
+    diagnostics.report("source_replaced", topic, |first| {
+        let message =
+            format!("the topic {topic} was recreated, and results may still include rows of the deleted topic");
+        first.with_message(message).with_remedy(
+            "To remove them, drop the query with its table or stream and any output topic, and create it again with \
+             auto.offset.reset=earliest",
+        )
+    });
 }
 
 fn id_of(name: &str, topics: &[Arc<TopicView>]) -> Option<String> {

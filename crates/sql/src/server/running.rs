@@ -1,9 +1,10 @@
 //! [`Running`]: a persistent query on this server.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use ottla_client::TopicPartition;
+use ottla_env::share::Share;
 use ottla_streams::runtime::{KafkaStreams, RuntimeError, State};
 use ottla_streams::store::StateFull;
 use ottla_streams::{Flow, StreamsError};
@@ -49,6 +50,8 @@ pub(crate) struct Running {
     /// A partition of [`Self::topics`] that has had no leader for several seconds.
     pub(super) offline: Mutex<Option<TopicPartition>>,
     pub(super) state_sources: Mutex<StateSources>,
+    /// Why the rows of a materialized view are wrong, and must not be read.
+    pub(super) invalid: OnceLock<String>,
 }
 
 impl Running {
@@ -72,6 +75,7 @@ impl Running {
             disk: None,
             offline: Mutex::default(),
             state_sources: StateSources::of(&query.plan, Some(&query.settings)).into(),
+            invalid: OnceLock::new(),
         }
     }
 
@@ -122,7 +126,8 @@ impl Running {
     fn waiting(&self, streams: &KafkaStreams) -> Option<String> {
         let offline = self.offline.lock().as_ref().map(|partition| format!("the partition {partition} is offline"));
         let for_space = self.writing_disk().and_then(|disk| disk.waiting());
-        match (for_space.or_else(|| streams.blocked()).or_else(|| self.waiting_for_registry(streams)), offline) {
+        let cause = for_space.or_else(|| streams.blocked()).or_else(|| self.waiting_for_registry(streams));
+        match (cause.or_else(|| waiting_for_connections(streams)), offline) {
             (Some(cause), Some(offline)) => Some(format!("{offline}, and {cause}")),
             (Some(cause), None) => Some(cause),
             (None, offline) => offline.filter(|_| {
@@ -186,6 +191,13 @@ impl Running {
             },
         }
     }
+}
+
+/// Why a query has no tasks yet, if its server cannot open another connection.
+fn waiting_for_connections(streams: &KafkaStreams) -> Option<String> {
+    let share = Share::current().filter(|_| matches!(streams.state(), State::Created | State::Rebalancing))?;
+    let limit = share.limits().connections;
+    (share.in_use().connections >= limit).then(|| format!("the SQL server has all its {limit} connections in use"))
 }
 
 pub(super) fn is_registry_failure(cause: &ottla_streams::BoxError) -> bool {

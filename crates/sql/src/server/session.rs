@@ -12,7 +12,7 @@ use super::fault::Fault;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
 use crate::functions::{EXPRESSION_VERSION, Rules};
 use crate::planner::FINAL_ACROSS_PARTITIONS;
-use crate::scan::{MEMORY_MAX, SAMPLE_RECORDS};
+use crate::scan::{MEMORY_MAX, SAMPLE_RECORDS, SKIP_UNREADABLE};
 
 /// How long a pull query waits for each stage of the queries that write its source.
 pub(super) const LAG_WAIT: &str = "ottla.sql.query.lag.wait.ms";
@@ -126,7 +126,7 @@ fn allowed(name: &str) -> Result<Option<u64>, ()> {
         return Ok(None);
     }
     // A scan checks these values when it starts.
-    if [LAG_WAIT, MEMORY_MAX, SAMPLE_RECORDS].contains(&name) {
+    if [LAG_WAIT, MEMORY_MAX, SAMPLE_RECORDS, SKIP_UNREADABLE].contains(&name) {
         return Ok(None);
     }
     // Configurations of internal topics, and what servers of a service tell each other.

@@ -30,6 +30,10 @@ const PART_OF_CONNECTIONS: usize = 4;
 const CONNECTIONS_PER_BROKER: usize = 5;
 /// For the coordinators of its group and its transactions.
 const COORDINATOR_CONNECTIONS: usize = 2;
+/// For the metadata requests of a query's clients.
+const METADATA_CONNECTIONS: usize = 3;
+/// This fraction of the connections is kept for pull and push queries.
+const PART_FOR_READERS: usize = 8;
 /// How long a starting query waits for metadata before it settles for one thread.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -81,6 +85,20 @@ impl ThreadLimits {
         Some(self.threads(load, partitions, brokers))
     }
 
+    /// Refuses a materialized view for which the server has no connections beside those of its `queries`.
+    pub(super) fn admit(&self, queries: usize, brokers: usize) -> Result<(), String> {
+        let each = brokers * CONNECTIONS_PER_BROKER + COORDINATOR_CONNECTIONS + METADATA_CONNECTIONS;
+        let most = (self.connections - self.connections / PART_FOR_READERS) / each;
+        if queries < most {
+            return Ok(());
+        }
+        Err(format!(
+            "The SQL server may open {} connections to brokers, which suffice for {most} persistent queries and views. \
+             Drop another one, or raise the limit of open files (ulimit -n) and restart the server",
+            self.connections
+        ))
+    }
+
     /// `partitions` is that of the largest source. The query has at least as many tasks.
     fn threads(&self, load: Load, partitions: usize, brokers: usize) -> usize {
         let by_memory = |each: u64| usize::try_from(self.memory_bytes / each).unwrap_or(usize::MAX);
@@ -118,6 +136,16 @@ mod tests {
 
     const LARGE: ThreadLimits = ThreadLimits { cpus: 64, memory_bytes: 64 << 30, connections: 1 << 18 };
     const ALONE: Load = Load { queries: 1, additional: 0 };
+
+    #[test]
+    fn a_view_is_refused_if_its_connections_would_exceed_the_limit() {
+        let limits = ThreadLimits { connections: 256, ..LARGE };
+        assert_eq!(
+            [(21, 1), (22, 1), (10, 3), (11, 3)].map(|(queries, brokers)| limits.admit(queries, brokers).is_ok()),
+            [true, false, true, false]
+        );
+        assert!(limits.admit(22, 1).unwrap_err().contains("ulimit -n"));
+    }
 
     /// Starts queries in turn in a cluster of three brokers. `queries` has the size of the service at each start.
     fn start(limits: ThreadLimits, queries: impl Iterator<Item = usize>) -> Vec<usize> {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use ottla_env::cache::Cache;
-use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time::Instant;
 
 const MAX_TOPICS: usize = 256;
@@ -31,8 +30,6 @@ impl<T: Clone> Outcomes<T> {
 #[derive(Default)]
 pub(super) struct TopicChecks {
     pub(super) is_compacted: Outcomes<bool>,
-    /// The warnings for a lookup that finds no key.
-    pub(super) misses: Outcomes<Vec<Diagnostic>>,
 }
 
 #[cfg(test)]

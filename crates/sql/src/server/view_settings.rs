@@ -33,7 +33,7 @@ fn streams_property<'s>(settings: &'s Settings, name: &str) -> Option<&'s str> {
 /// Applies what a view requires, and its own defaults. `settings` includes those of the server.
 pub(super) fn configure(config: &mut StreamsConfig, settings: &Settings) {
     config.processing_guarantee = ProcessingGuarantee::ExactlyOnceV2;
-    config.retained_output = None;
+    (config.retained_output, config.prefers_stream_time) = (None, false);
     // Every stage delays a change by the commit interval, so ksqlDB's default of two seconds does not apply.
     if streams_property(settings, "commit.interval.ms") == Some(DEFAULT_COMMIT_INTERVAL)
         && settings.get("commit.interval.ms").is_none()

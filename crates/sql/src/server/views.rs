@@ -16,14 +16,18 @@ use ottla_streams::RecordCounts;
 use super::engine::{Engine, Session};
 use super::fault::Fault;
 use super::metastore::PersistentQuery;
-use super::pull::parse_query;
+use super::pull::Asked;
 use super::view_settings::view_session;
 use super::warnings::count_warnings;
-use super::{access, begin, clean_up, discovery};
-use crate::ast::Parsed;
+use super::{access, clean_up, discovery};
+use crate::ast::{Parsed, SourceKind, Statement};
+use crate::catalog::{Catalog, Source};
 use crate::causes::PROCESSING_ERROR;
-use crate::planner::{InferredTopics, Planner, Settings, Topics, VIEW_DEFINITION};
-use crate::relational::{PLAN_VERSION, TopicColumns, source_names};
+use crate::parser::{Variables, parse};
+use crate::planner::{
+    ALLOW_INCOMPLETE, InferredTopics, Planner, Settings, Topics, VIEW_DEFINITION, accepts_incomplete_tables,
+};
+use crate::relational::{PLAN_VERSION, Reference, TopicColumns, references};
 
 /// How long `DROP` waits for the servers to stop the view, so that none writes to its topic afterward.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -55,10 +59,12 @@ impl NewView {
 impl Engine {
     /// Whether a statement creates a view that reads a topic without a stream or table.
     pub(super) async fn infers_columns(&self, parsed: &Parsed, actor: &Actor) -> Result<bool, Fault> {
-        let (Some((_, text)), state) = (parsed.statement.as_view(), self.journal.state()) else { return Ok(false) };
-        let mut names = source_names(&parse_query(text, &state).await?);
-        names.retain(|name| state.catalog.source(name).is_none());
-        for name in &names {
+        let (Some(create), state) = (parsed.statement.as_materialized_view(), self.journal.state()) else {
+            return Ok(false);
+        };
+        let mut names = references(&create.query, &state.catalog);
+        names.retain(|reference| state.catalog.source(&reference.name).is_none());
+        for Reference { name, text, .. } in &names {
             if self.topic_of(name, text, actor).await?.is_none() {
                 return Err(Fault::statement(format!(
                     "{name} does not exist.{}",
@@ -77,17 +83,21 @@ impl Engine {
         topics: &Topics,
         actor: &Actor,
     ) -> Result<Option<NewView>, Fault> {
-        let (Some((create, text)), state) = (parsed.statement.as_view(), self.journal.state()) else { return Ok(None) };
+        let (Some(create), state) = (parsed.statement.as_materialized_view(), self.journal.state()) else {
+            return Ok(None);
+        };
         let mut view = NewView { session: view_session(session)?, definition: None, warnings: Vec::new() };
         if state.catalog.source(&create.name).is_some() {
             return Ok(Some(view));
         }
-        let (syntax, settings, mut inferred) =
-            (parse_query(text, &state).await?, self.settings(&view.session), InferredTopics::new());
-        for name in source_names(&syntax) {
+        let (settings, mut inferred) = (self.settings(&view.session), InferredTopics::new());
+        for Reference { name, ref text, .. } in references(&create.query, &state.catalog) {
             if let Some(source) = state.catalog.source(&name) {
                 // Errors of the plan can name its columns.
                 access::check(actor, Operation::Read, [source.topic.name.as_str()])?;
+                if !accepts_incomplete_tables(create) {
+                    Box::pin(self.check_complete(source)).await?;
+                }
             } else if let Some((topic, warning)) = self.topic_of(&name, text, actor).await? {
                 access::check(actor, Operation::Read, [topic.as_str()])?;
                 if let Some(declared) = state.catalog.source(&name.to_uppercase()).filter(|one| one.topic.name == topic)
@@ -104,11 +114,11 @@ impl Engine {
                     )));
                 }
                 let found = Box::pin(self.infer_topic(&name, &topic, &settings)).await?;
-                if let Some(note) = found.note {
+                if let Some(note) = found.inferred.note {
                     return Err(Fault::statement(format!("Cannot infer the columns of the topic {topic}. {note}.")));
                 }
                 view.warnings.extend(warning);
-                inferred.insert(name, (found.input, TopicColumns::new(&found.stored, found.json)));
+                inferred.insert(name, (found.input, TopicColumns::new(&found.stored, found.inferred.object)));
             }
         }
         let (create, topics) = (create.clone(), topics.clone());
@@ -119,13 +129,77 @@ impl Engine {
                 settings: &settings,
                 topics: Some(&topics),
             };
-            let mut definition = planner.define_view(&create, &syntax, inferred)?;
+            let mut definition = planner.define_view(&create, inferred)?;
             definition.created_ms = Some(time::wall_clock_ms());
             Ok::<_, Fault>((definition.to_text()?, definition.plan.mistakes(&state.functions)))
         };
         let (definition, mistakes) = task::blocking("view planning", define).await?;
         view.warnings.extend(mistakes);
         Ok(Some(NewView { definition: Some(definition), ..view }))
+    }
+
+    /// Refuses a table that may have lost rows: its topic is not compacted, and no longer starts at its first record.
+    async fn check_complete(&self, source: &Source) -> Result<(), Fault> {
+        let topic = &source.topic.name;
+        if source.kind != SourceKind::Table
+            || self.is_only_compacted(topic).await.ok_or_else(|| self.silent_cluster())?
+        {
+            return Ok(());
+        }
+        match self.offset_ranges(std::slice::from_ref(topic)).await?.iter().find(|(_, range)| range.start > 0) {
+            None => Ok(()),
+            Some((partition, range)) => Err(Fault::statement(format!(
+                "The table {} may have lost rows: the first {} records of {partition} have been deleted. Write its rows \
+                 again to a compacted topic, or create the view WITH ({ALLOW_INCOMPLETE}=true).",
+                source.name, range.start
+            ))),
+        }
+    }
+
+    /// The ID of the query of a materialized view that reads a plain view of this name.
+    fn materialized_reader(&self, name: &str) -> Option<String> {
+        let state = self.journal.state();
+        let reads = |query: &PersistentQuery| {
+            let parsed = parse(&query.text, state.catalog.types(), &Variables::new()).unwrap_or_default();
+            let views = parsed.iter().filter_map(|parsed| parsed.statement.as_materialized_view());
+            let direct = views.flat_map(|view| references(&view.query, &Catalog::default()));
+            state.catalog.reaches(direct.map(|reference| reference.name), name)
+        };
+        let readers = state.queries.iter().filter(|(_, query)| query.plan.is_view() && reads(query));
+        state.catalog.view(name).and_then(|_| readers.map(|(id, _)| id.clone()).next())
+    }
+
+    /// Refuses `CREATE VIEW` unless its query can be planned for the user.
+    pub(super) async fn check_plain_view(
+        self: &Arc<Self>,
+        parsed: &Parsed,
+        session: &Session,
+        topics: &Topics,
+        actor: &Actor,
+    ) -> Result<(), Fault> {
+        let Statement::CreateView(create) = &parsed.statement else { return Ok(()) };
+        if create.is_materialized {
+            return Ok(());
+        }
+        // The view would take the place of that topic in the queries of all users.
+        if let Some(topic) = topics.keys().find(|topic| topic.eq_ignore_ascii_case(&create.name))
+            && self.journal.state().catalog.source(&create.name).is_none()
+            && self.journal.state().catalog.view(&create.name).is_none()
+        {
+            return Err(Fault::statement(format!("Cannot add view {}: it would hide the topic {topic}.", create.name)));
+        }
+        if let Some(reader) = self.materialized_reader(&create.name).filter(|_| !create.if_not_exists) {
+            return Err(Fault::statement(format!(
+                "Cannot replace view {}, because {reader} keeps its result.",
+                create.name
+            )));
+        }
+        Box::pin(self.check_servers_run_views()).await?;
+        let columns = Box::pin(self.result_columns(Asked::without_client(&create.query, session, actor))).await?;
+        match create.columns.len() > columns.len() {
+            true => Err(Fault::statement("The view has fewer columns than its statement lists.")),
+            false => Ok(()),
+        }
     }
 
     /// Refuses a view while a server of the service would ignore it.
@@ -139,7 +213,7 @@ impl Engine {
         match older.is_empty() {
             true => Ok(()),
             false => Err(Fault::statement(format!(
-                "These servers cannot run this materialized view: {}. Upgrade or stop them first.",
+                "These servers cannot run this view: {}. Upgrade or stop them first.",
                 older.join(", ")
             ))),
         }
@@ -267,7 +341,7 @@ impl Engine {
     pub(super) async fn history_percent(&self, query: &PersistentQuery) -> Option<i64> {
         let running =
             self.queries.get(&query.plan.id).filter(|running| running.reads_history.load(Ordering::Relaxed))?;
-        let (history, stages) = (begin::read(&query.settings, 0), running.repartitions.as_ref()?);
+        let (history, stages) = (crate::planner::history(&query.settings), running.repartitions.as_ref()?);
         let read = async {
             let topics = Vec::from_iter(query.plan.topics().into_iter().chain(stages.iter().cloned()));
             Some((self.admin.group_offsets(&query.application()).await.ok()?, self.offset_ranges(&topics).await.ok()?))

@@ -4,7 +4,7 @@
 
 use super::calendar::{DAY_MS, Day, days_of_month};
 use super::part::Part;
-use super::{TimeError, parse_time};
+use super::{Span, TimeError, parse_time};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -28,10 +28,24 @@ impl Interval {
         )
     }
 
+    /// Whether a type is that of intervals, in ksqlDB's statements or in standard SQL.
+    pub(crate) fn is_type(sql_type: &SqlType) -> bool {
+        matches!(sql_type, SqlType::Struct(_)) && (*sql_type == Self::sql_type() || *sql_type == Span::sql_type())
+    }
+
+    /// Also reads a [`Span`], unless that has a fraction of a millisecond.
     pub(crate) fn of(value: &Value) -> Option<Self> {
         let Value::Struct(fields) = value else { return None };
-        let [Value::Integer(months), Value::Bigint(days), Value::Bigint(ms)] = **fields else { return None };
-        Some(Self { months, ms: days.checked_mul(DAY_MS)?.checked_add(ms)? })
+        let [Value::Integer(months), Value::Bigint(days), Value::Bigint(ms), ref micros @ ..] = **fields else {
+            return None;
+        };
+        let ms = days.checked_mul(DAY_MS)?.checked_add(ms)?;
+        matches!(micros, [] | [Value::Bigint(0)]).then_some(Self { months, ms })
+    }
+
+    /// The length without the months.
+    pub(crate) fn micros(self) -> i64 {
+        self.ms.saturating_mul(1_000)
     }
 
     /// Reads a text such as `1 year 2 months`, `1.5h` or `3 days 04:05:06`.

@@ -21,10 +21,32 @@ pub(crate) fn iso_date(text: &str) -> Option<i32> {
 /// Reads a date with an optional time and offset, such as `2026-12-01 10:00:00.5+02:00`. The default offset is UTC.
 /// Returns milliseconds since the Unix epoch, and whether they are exact rather than truncated.
 pub(crate) fn iso_timestamp(text: &str) -> Option<(i64, bool)> {
+    let (ms, fraction, offset_ms) = read(text)?;
+    Some((ms + scaled(fraction, 3) - offset_ms.unwrap_or(0), fraction.iter().skip(3).all(|digit| *digit == b'0')))
+}
+
+/// As [`iso_timestamp`]. Returns the local time and the offset, if there is one, in microseconds. Further digits are
+/// rounded as in PostgreSQL.
+pub(crate) fn iso_micros(text: &str) -> Option<(i64, Option<i64>)> {
+    let (ms, fraction, offset_ms) = read(text)?;
+    let micros = match fraction.len() {
+        ..=6 => scaled(fraction, 6),
+        _ => (scaled(fraction, 15) as f64 / 1e15 * 1e6).round_ties_even() as i64,
+    };
+    Some((ms * 1_000 + micros, offset_ms.map(|ms| ms * 1_000)))
+}
+
+/// The first digits of a fraction as an integer.
+fn scaled(fraction: &[u8], digits: usize) -> i64 {
+    (0..digits).fold(0, |number, at| number * 10 + fraction.get(at).map_or(0, |digit| i64::from(digit - b'0')))
+}
+
+/// The local time without its fraction of a second, the digits of that fraction, and the offset.
+fn read(text: &str) -> Option<(i64, &[u8], Option<i64>)> {
     let (date, time) = text.split_at_checked(10)?;
-    let (mut ms, mut is_exact) = (i64::from(iso_date(date)?) * DAY_MS, true);
+    let (mut ms, mut digits) = (i64::from(iso_date(date)?) * DAY_MS, &[][..]);
     let mut rest = match time.as_bytes() {
-        [] => return Some((ms, true)),
+        [] => return Some((ms, digits, None)),
         [b'T' | b't' | b' ', h0, h1, b':', m0, m1, rest @ ..] => {
             ms += (pair(*h0, *h1, 24)? * 60 + pair(*m0, *m1, 60)?) * 60_000;
             rest
@@ -35,10 +57,7 @@ pub(crate) fn iso_timestamp(text: &str) -> Option<(i64, bool)> {
         ms += pair(*s0, *s1, 60)? * 1_000;
         rest = after;
         if let [b'.' | b',', fraction @ ..] = after {
-            let (digits, zone) = fraction.split_at(fraction.iter().take_while(|byte| byte.is_ascii_digit()).count());
-            ms += digits.iter().zip([100_i64, 10, 1]).map(|(digit, unit)| i64::from(*digit - b'0') * unit).sum::<i64>();
-            is_exact = digits.iter().skip(3).all(|digit| *digit == b'0');
-            rest = zone;
+            (digits, rest) = fraction.split_at(fraction.iter().take_while(|byte| byte.is_ascii_digit()).count());
         }
     }
     // Java's ZonedDateTime appends the name of the zone to the offset.
@@ -53,7 +72,7 @@ pub(crate) fn iso_timestamp(text: &str) -> Option<(i64, bool)> {
         }
         _ => return None,
     };
-    Some((if rest.starts_with(b"-") { ms + minutes * 60_000 } else { ms - minutes * 60_000 }, is_exact))
+    Some((ms, digits, (!rest.is_empty()).then_some(minutes * if rest.starts_with(b"-") { -60_000 } else { 60_000 })))
 }
 
 #[cfg(test)]

@@ -13,12 +13,14 @@ mod informal;
 mod interval;
 mod iso;
 mod literal;
+mod micros;
 mod named;
 mod names;
 mod parse;
 mod part;
 mod pattern;
 mod print;
+mod span;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -29,12 +31,17 @@ use ottla_protocol::calendar;
 pub(crate) use calendar::{DAY_MS, Day};
 pub(crate) use informal::{date_numbers, time_of_day};
 pub(crate) use interval::Interval;
-pub(crate) use iso::{iso_date, iso_timestamp};
+pub(crate) use iso::{iso_date, iso_micros, iso_timestamp};
 pub use literal::{format_date, format_time, format_timestamp, parse_date, parse_time, parse_timestamp};
+pub(crate) use micros::{
+    DAY_MICROS, checked_timestamp, exact_time, format_micros, microseconds, parse_local, postgres_clock,
+    postgres_timestamp,
+};
 pub(crate) use named::NamedDate;
 pub(crate) use part::Part;
 pub use pattern::Pattern;
 pub use print::Moment;
+pub(crate) use span::{Span, is_microsecond};
 pub(crate) use template::Template;
 pub use zone::Zone;
 

@@ -17,6 +17,14 @@ impl Pattern {
         fields.timestamp(zone).map_err(|error| unresolved(text, &error))
     }
 
+    /// As [`Self::parse_timestamp`], in microseconds.
+    pub(crate) fn parse_micros(&self, text: &str, zone: &Zone) -> Result<i64, TimeError> {
+        let fields = self.parse(text, false)?;
+        let ms = fields.timestamp(zone).map_err(|error| unresolved(text, &error))?;
+        let nanos = fields.get(Field::NanoOfDay).or(fields.get(Field::NanoOfSecond)).unwrap_or(0);
+        Ok(ms.saturating_mul(1_000).saturating_add((nanos % 1_000_000 + 500) / 1_000))
+    }
+
     /// The time of day of a text, in milliseconds. It is an error if the pattern has a date.
     pub fn parse_time(&self, text: &str) -> Result<i32, TimeError> {
         let fields = self.parse(text, false)?;

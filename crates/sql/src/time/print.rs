@@ -14,6 +14,8 @@ pub struct Moment<'a> {
     date: Option<i64>,
     /// Milliseconds of the day.
     time: Option<i64>,
+    /// Microseconds of the millisecond.
+    micros: i64,
     /// The zone, with the timestamp.
     zone: Option<(&'a Zone, i64)>,
 }
@@ -24,26 +26,32 @@ impl<'a> Moment<'a> {
     pub fn timestamp(timestamp: i64, zone: &'a Zone) -> Self {
         let local = timestamp.saturating_add(zone.offset_ms(timestamp));
         let (date, time) = (local.div_euclid(DAY_MS), local.rem_euclid(DAY_MS));
-        Self { date: Some(date), time: Some(time), zone: Some((zone, timestamp)) }
+        Self { date: Some(date), time: Some(time), micros: 0, zone: Some((zone, timestamp)) }
+    }
+
+    /// A timestamp of microseconds in a zone.
+    pub(crate) fn micros(timestamp: i64, zone: &'a Zone) -> Self {
+        Self { micros: timestamp.rem_euclid(1_000), ..Self::timestamp(timestamp.div_euclid(1_000), zone) }
     }
 
     /// A date in days since the Unix epoch.
     #[must_use]
     pub fn date(date: i32) -> Self {
-        Self { date: Some(i64::from(date)), time: None, zone: None }
+        Self { date: Some(i64::from(date)), time: None, micros: 0, zone: None }
     }
 
     /// A time of day in milliseconds.
     #[must_use]
     pub fn time(time: i32) -> Self {
-        Self { date: None, time: Some(i64::from(time)), zone: None }
+        Self { date: None, time: Some(i64::from(time)), micros: 0, zone: None }
     }
 
     fn field(&self, field: Field) -> Result<i64, TimeError> {
         let value = if field.is_of_date() {
             self.date.map(|date| date_field(date, field))
         } else {
-            self.time.map(|time| time_field(time, field))
+            let nanos = if matches!(field, Field::NanoOfSecond | Field::NanoOfDay) { self.micros * 1_000 } else { 0 };
+            self.time.map(|time| time_field(time, field) + nanos)
         };
         value.ok_or_else(|| TimeError(format!("The value has no {}", field.name())))
     }

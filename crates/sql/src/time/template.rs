@@ -14,10 +14,10 @@ const MAX_BYTES: usize = 1_000;
 
 /// PostgreSQL's patterns, each before its prefixes. An empty specifier is not supported.
 #[rustfmt::skip]
-const PATTERNS: [(&str, &str); 24] = [
+const PATTERNS: [(&str, &str); 25] = [
     ("YYYY", "Y"), ("YYY", ""), ("YY", "y"), ("IYYY", "G"), ("IW", "V"), ("IDDD", ""), ("ID", "u"), ("Q", "q"),
     ("MONTH", "B"), ("MON", "b"), ("MM", "m"), ("DAY", "A"), ("DY", "a"), ("DDD", "j"), ("DD", "d"),
-    ("HH24", "H"), ("HH12", "I"), ("HH", "I"), ("MI", "M"), ("SSSS", ""), ("SS", "S"), ("MS", "3f"),
+    ("HH24", "H"), ("HH12", "I"), ("HH", "I"), ("MI", "M"), ("SSSS", ""), ("SS", "S"), ("MS", "3f"), ("US", "6f"),
     ("AM", "p"), ("PM", "p"),
 ];
 /// The specifiers that mean the same in DuckDB and in `jiff`.
@@ -74,7 +74,7 @@ impl Template {
             (written, rest) = rest.split_at(pattern.len());
             let flag = match *specifier {
                 "B" | "b" | "A" | "a" | "p" if written == *pattern => "^",
-                "B" | "b" | "A" | "a" | "p" | "3f" => "",
+                "B" | "b" | "A" | "a" | "p" | "3f" | "6f" => "",
                 _ if is_padded => "",
                 _ => "-",
             };
@@ -109,8 +109,9 @@ impl Template {
         Ok(Self(vec![Piece { format, width: 0, is_lowercase: false, token: Token::Text(0) }]))
     }
 
+    /// Prints a timestamp of microseconds.
     pub(crate) fn print(&self, timestamp: i64) -> Result<String, TimeError> {
-        let time = BrokenDownTime::from(Timestamp::from_millisecond(timestamp).map_err(|_| TimeError::out_of_range())?);
+        let time = BrokenDownTime::from(Timestamp::from_microsecond(timestamp).map_err(|_| TimeError::out_of_range())?);
         let piece = |Piece { format, width, is_lowercase, .. }: &Piece| {
             let text = time.to_string(format).map_err(|error| TimeError(error.to_string()))?;
             Ok(format!("{:width$}", if *is_lowercase { text.to_lowercase() } else { text }))
@@ -118,7 +119,7 @@ impl Template {
         self.0.iter().map(piece).collect()
     }
 
-    /// The text needs a year. The other fields default to their first value.
+    /// Returns microseconds. The text needs a year. The other fields default to their first value.
     pub(crate) fn parse(&self, text: &str) -> Result<i64, TimeError> {
         let format: String = self.0.iter().map(|piece| piece.format.as_str()).collect();
         let read = || {
@@ -135,6 +136,6 @@ impl Template {
         };
         let timestamp =
             read().map_err(|error| TimeError(format!("Cannot read '{text:.100}' with its format: {error}")))?;
-        Ok(timestamp.as_microsecond().div_euclid(1_000))
+        Ok(timestamp.as_nanosecond().div_euclid(1_000) as i64)
     }
 }

@@ -53,6 +53,15 @@ impl Zone {
             .ok_or_else(|| TimeError::new(format!("There is no time zone named {id}")))
     }
 
+    /// A zone that PostgreSQL and Java understand alike. They disagree on the sign of `+02`, and on whether `CET` has
+    /// daylight saving time.
+    pub(crate) fn named(id: &str) -> Result<Self, TimeError> {
+        let is_utc = ["UTC", "GMT", "Z"].iter().any(|utc| utc.eq_ignore_ascii_case(id));
+        is_utc.then(Self::utc).or_else(|| Self::region(id).filter(|_| id.contains('/'))).ok_or_else(|| {
+            TimeError(format!("'{id:.100}' is not a time zone. Write UTC, a name such as Europe/Oslo, or an INTERVAL"))
+        })
+    }
+
     /// A zone of the time zone database.
     pub(crate) fn region(id: &str) -> Option<Self> {
         Some(Self { id: id.to_owned(), rules: TimeZone::get(id).ok()? })
@@ -84,6 +93,15 @@ impl Zone {
     /// The timestamp of a local time, given as milliseconds from the local epoch. As in Java, a time that the clocks
     /// skip moves forward, and of a time that comes twice the first is taken.
     pub(crate) fn timestamp(&self, local_ms: i64) -> Option<i64> {
+        self.offset_of_local(local_ms, false).and_then(|offset| local_ms.checked_sub(offset))
+    }
+
+    /// As [`Self::timestamp`], in microseconds. As in PostgreSQL, of a time that comes twice the second is taken.
+    pub(crate) fn instant_of(&self, local: i64) -> Option<i64> {
+        local.checked_sub(self.offset_of_local(local.div_euclid(1_000), true)? * 1_000)
+    }
+
+    fn offset_of_local(&self, local_ms: i64, prefers_later: bool) -> Option<i64> {
         let day = Day::from_epoch(local_ms.div_euclid(DAY_MS));
         // Far years have the offsets of the last year that the library knows.
         let year = i16::try_from(day.year.clamp(-9_998, 9_998)).ok()?;
@@ -95,9 +113,10 @@ impl Zone {
         let local = date.at(part(seconds / 3_600)?, part(seconds / 60 % 60)?, part(seconds % 60)?, 0);
         let offset = match self.rules.to_ambiguous_timestamp(local).offset() {
             AmbiguousOffset::Unambiguous { offset } => offset,
+            AmbiguousOffset::Fold { after, .. } if prefers_later => after,
             AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. } => before,
         };
-        local_ms.checked_sub(i64::from(offset.seconds()) * 1_000)
+        Some(i64::from(offset.seconds()) * 1_000)
     }
 }
 

@@ -9,7 +9,7 @@ use ottla_streams::{BoxError, Header, Serde};
 
 use super::log::{Logger, Outcome};
 use super::row::Row;
-use crate::formats::{FormatError, RowSerde};
+use crate::formats::{FormatError, JsonColumns, RowSerde};
 use crate::registry::reading_source;
 
 /// Ends the message of a deserialization error that does not skip its record.
@@ -63,6 +63,8 @@ pub(super) struct SourceSerde {
     pub(super) used: Option<RowSerde>,
     /// Whether the rows are stored, so that a replacement of the query could see the unused columns.
     pub(super) is_stored: bool,
+    /// Whether the JSON text `null` is a tombstone.
+    pub(super) null_deletes: bool,
 }
 
 impl Serde<Row> for SourceSerde {
@@ -71,6 +73,9 @@ impl Serde<Row> for SourceSerde {
     }
 
     fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<Row>, BoxError> {
+        if self.null_deletes && JsonColumns::is_null(bytes) {
+            return Ok(None);
+        }
         reading_source(|| self.read(topic, headers, bytes))
     }
 }

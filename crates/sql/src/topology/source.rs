@@ -79,7 +79,7 @@ impl Additions {
 
     /// The row of a view with the added columns. The store has the headers already; partition and offset of the record
     /// are unknown.
-    pub(super) fn of_view(&self, found: &ViewRow) -> Row {
+    pub(crate) fn of_view(&self, found: &ViewRow) -> Row {
         let metadata = Metadata { headers: &[], timestamp_ms: found.timestamp_ms, origin: None };
         let row = found.row.clone();
         match found.window {
@@ -129,6 +129,7 @@ pub(crate) const NO_ROW_TIME: &str = "Cannot determine the row time";
 pub(crate) fn row_time(value: Option<&Value>, pattern: Option<&Pattern>, zone: &Zone) -> Result<i64, String> {
     match (value, pattern) {
         (Some(Value::Bigint(time) | Value::Timestamp(time)), _) => Ok(*time),
+        (Some(Value::Micros(time)), _) => Ok(time.div_euclid(1_000)),
         (Some(Value::String(text)), Some(pattern)) => pattern
             .parse_timestamp(text, zone)
             .map_err(|error| format!("'{text}' does not match TIMESTAMP_FORMAT: {error}")),
@@ -218,7 +219,8 @@ fn value_serde(build: &Build<'_>, step: &Step, source: &Source) -> Result<Source
     } else {
         RowSerde::partial(&layout, build.environment.schemas.clone(), &used)?
     };
-    Ok(SourceSerde { all, used, is_stored: source.kind == SourceKind::Table })
+    let is_stored = source.kind == SourceKind::Table;
+    Ok(SourceSerde { all, used, is_stored, null_deletes: is_stored && coding.format.name() == FormatName::Json })
 }
 
 /// How a topic is read.

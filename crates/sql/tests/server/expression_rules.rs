@@ -1,4 +1,4 @@
-//! Rounding and casts are the same in every kind of query, and a stored query keeps its meaning.
+//! All pull queries have the same rules, and a stored query keeps its meaning.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ const STREAM: &str =
     "CREATE STREAM s (x DOUBLE, f STRING, n INT, e STRING) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
 
 #[test]
-fn the_kind_of_query_changes_only_nulls_and_aggregates() {
+fn pull_queries_have_standard_results_and_the_others_those_of_ksqldb() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         topic(&cluster, "t", &[ROW]).await;
@@ -20,7 +20,7 @@ fn the_kind_of_query_changes_only_nulls_and_aggregates() {
             "ROUND(x), f::BOOL, CAST(f AS BOOLEAN), NOT n = 1, f || e, COALESCE(n + 1, 0), e LIKE 'a' OR x < 0";
         sql.execute(&format!("CREATE STREAM copy AS SELECT {scalars} FROM s;")).await;
         let patient = json!({ "ottla.sql.query.lag.wait.ms": 60_000 });
-        let (standard, of_ksqldb) = ("[-2,true,false,null,null,0,true]", r#"[-2,true,false,true,"1",0,true]"#);
+        let (standard, of_ksqldb) = ("[-2.0,true,true,null,null,0,true]", r#"[-2,true,false,true,"1",0,true]"#);
         let pulls = ["s", "s ORDER BY x", "s GROUP BY ALL", "(SELECT * FROM s)"];
         let pulls = pulls.map(|source| (format!("{scalars} FROM {source}"), standard));
         let others = [format!("{scalars} FROM s EMIT CHANGES LIMIT 1"), "* FROM copy".into()];
@@ -37,7 +37,7 @@ fn the_kind_of_query_changes_only_nulls_and_aggregates() {
         cluster.produce("keyed", &[("a", ROW.to_owned())]).await;
         let lookup = "ROUND(-2.55, 1), NOT key = NULLIF(key, 'a'), '1'::BOOL FROM keyed WHERE key = 'a'";
         let sorted = format!("{lookup} ORDER BY key");
-        check(&sql, json!({}), &[lookup, &sorted].map(|query| (query, "[-2.5,null,true]"))).await;
+        check(&sql, json!({}), &[lookup, &sorted].map(|query| (query, "[-2.6,null,true]"))).await;
         sql.server.stop().await;
     });
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
+use crate::server::scans::{SKIP, check, response};
 use crate::server::support::{Node, Rest, Sql, with_node, with_runtime};
 
 /// Bytes of each column of a row; 0 for null.
@@ -23,8 +24,10 @@ fn the_columns_of_a_row_have_one_budget() {
 
         // Each column makes 40 MB, and keeps one byte of it.
         let costly = "SUBSTRING(REPLACE(RPAD('x', 1000, 'x'), 'x', RPAD('y', 40000, 'y')), 1, 1)";
-        let pulled = sql.rows(&format!("SELECT {costly} AS a, {costly} AS b FROM t WHERE k = 'k';")).await;
-        assert_eq!(lengths(&pulled[0]), [1, 0]);
+        let both = format!("{costly} AS a, {} AS b FROM t", costly.replacen("'x'", "v", 1));
+        check(&sql, json!({}), &[(&format!("{both} WHERE k = 'k'"), "more than 67108864 bytes")]).await;
+        let pushed = sql.rows(&format!("SELECT {both} EMIT CHANGES LIMIT 1;")).await;
+        assert_eq!(lengths(&pushed[0]), [1, 0]);
         let refusal = sql.ksql(&format!("INSERT INTO s (a, b) VALUES ({costly}, {costly});")).await.unwrap_err();
         assert!(refusal["message"].as_str().unwrap().contains("more than 67108864 bytes"), "{refusal}");
 
@@ -32,7 +35,10 @@ fn the_columns_of_a_row_have_one_budget() {
         cluster.produce("s", &[("k", json!({ "n": vec![0; 25_000] }).to_string())]).await;
         let fitting = 1 + (64 << 20) / (25_000 * size_of::<ottla_sql::value::Value>());
         let copies: Vec<String> = (0..fitting + 10).map(|copy| format!("n AS n{copy}")).collect();
-        let row = &sql.rows(&format!("SELECT {} FROM s;", copies.join(", "))).await[0];
+        let more = Vec::from_iter((0..5 * fitting).map(|copy| format!("n AS n{copy}"))).join(", ");
+        let body = response(&sql, &format!("{more} FROM s"), &json!({})).await;
+        assert!(body.contains("more than 268435456 bytes") || body.contains("needs more memory"), "{body:.9000}");
+        let row = &sql.rows(&format!("SELECT {} FROM s EMIT CHANGES LIMIT 1;", copies.join(", "))).await[0];
         let copies = row.as_array().unwrap().iter().filter(|column| !column.is_null()).count();
         assert_eq!(copies, fitting);
         sql.server.stop().await;
@@ -40,7 +46,7 @@ fn the_columns_of_a_row_have_one_budget() {
 }
 
 #[test]
-fn a_record_of_empty_objects_for_a_wide_struct_is_skipped() {
+fn a_record_of_empty_objects_for_a_wide_struct_is_not_read() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         let fields: Vec<String> = (0..1_000).map(|field| format!("f{field} INT")).collect();
@@ -48,7 +54,8 @@ fn a_record_of_empty_objects_for_a_wide_struct_is_skipped() {
         sql.execute(&format!("CREATE STREAM s (a ARRAY<STRUCT<{}>>) WITH ({with});", fields.join(", "))).await;
         let record = |objects: usize| ("k", json!({ "a": vec![json!({}); objects] }).to_string());
         cluster.produce("s", &[record(300_000), record(3)]).await;
-        assert_eq!(sql.rows("SELECT ARRAY_LENGTH(a) FROM s;").await, [json!([3])]);
+        check(&sql, json!({}), &[("ARRAY_LENGTH(a) FROM s", "more than 67108864 bytes")]).await;
+        check(&sql, json!({ SKIP: true }), &[("ARRAY_LENGTH(a) FROM s", "[3]")]).await;
         sql.server.stop().await;
     });
 }

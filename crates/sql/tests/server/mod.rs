@@ -30,5 +30,6 @@ mod subqueries;
 mod support;
 mod threads;
 mod value_checks;
+mod view_sources;
 mod views;
 mod ways;

@@ -12,8 +12,8 @@ const ROWS: [(&str, &str); 4] = [
     ("d", r#"{"city":"Oslo"}"#),
 ];
 
-/// Queries of [`ROWS`], with the results of DuckDB 1.4.4.
-const OF_DUCKDB: &[(&str, &str)] = &[
+/// Queries of [`ROWS`], with the results of PostgreSQL.
+const STANDARD: &[(&str, &str)] = &[
     ("COUNT(*) FROM src WHERE city NOT IN ('Oslo')", "[1]"),
     ("COUNT(*) FROM src WHERE city NOT IN ('Oslo', NULL)", "[0]"),
     ("COUNT(*) FROM src WHERE n NOT IN (1, e)", "[0]"),
@@ -31,7 +31,7 @@ const OF_DUCKDB: &[(&str, &str)] = &[
     ("CASE WHEN NOT e > 0 THEN 1 ELSE 2 END, CONCAT(city, '!') FROM src WHERE n = 9", r#"[2,"!"]"#),
     ("SUM(e), AVG(e), MIN(e), COUNT(e), STDDEV_SAMP(e), VAR_POP(e) FROM src", "[null,null,null,0,null,null]"),
     ("SUM(n), AVG(n), STDDEV_SAMP(n), COUNT(*) FROM src WHERE n < 0", "[null,null,null,0]"),
-    ("STDDEV_SAMP(n) FROM src", "[4.0]"),
+    ("STDDEV_SAMP(n) FROM src", "[4.0000000000000000]"),
     (
         "n, SUM(x), AVG(x), STDDEV_SAMP(x) FROM src GROUP BY n ORDER BY n",
         "[1,-2.5,-2.5,null][5,2.7,2.7,null][9,1.5,1.5,null][null,null,null,null]",
@@ -59,11 +59,11 @@ async fn sources(cluster: &Cluster) -> Sql {
 }
 
 #[test]
-fn all_pull_queries_have_the_results_of_duckdb() {
+fn all_pull_queries_have_the_results_of_postgresql() {
     with_node(async |cluster| {
         let sql = sources(&cluster).await;
         for source in ["s", "scanned", "stored", "(SELECT city, x::DOUBLE x, n, NULLIF(n, n) e FROM t)"] {
-            for (query, expected) in OF_DUCKDB {
+            for (query, expected) in STANDARD {
                 check(&sql, json!({}), &[(&query.replace("src", source), expected)]).await;
             }
         }
@@ -86,30 +86,13 @@ fn all_pull_queries_have_the_results_of_duckdb() {
 }
 
 #[test]
-fn version_1_has_the_results_of_release_0_3() {
+fn version_1_applies_only_to_push_and_persistent_queries() {
     with_node(async |cluster| {
-        let sql = sources(&cluster).await;
-        let cases = [
-            ("COUNT(*), AVG(e) FROM s WHERE city NOT IN ('Oslo')", "[1,null]"),
-            ("STDDEV_SAMP(n), SUM(x::INT) FROM s", "[4.0,1]"),
-            ("SUM(x::INT), SUM(TRY_CAST(x AS INT)) FROM t", "[1,1]"),
-            ("SUM(x) / SUM(x - x) FROM s", "zero"),
-            ("ROUND(x), ROUND(x, 0), ROUND(-2.55, 1), '1'::BOOL FROM s ORDER BY n LIMIT 1", "[-3,-3.0,-2.6,true]"),
-            ("ROUND(x), ROUND(x, 0), ROUND(x::DOUBLE) FROM t LIMIT 1", "[-3,-3,-3]"),
-            ("ROUND(x) FROM scanned WHERE n = 1", "[-3]"),
-            ("x::INT FROM s WHERE n = 5 GROUP BY CAST(x AS INT)", "[2]"),
-            ("EPOCH(INTERVAL '1.5' MINUTE), INTERVAL 1 MONTH = INTERVAL 30 DAY FROM t LIMIT 1", "[90.0,true]"),
-            ("YEAR(TO_DATE('69-01-02', 'YY-MM-DD')) FROM t LIMIT 1", "[1969]"),
-            // Queries that only filter, and key lookups, followed ksqlDB.
-            ("n FROM s WHERE city NOT IN ('Oslo')", "[5][9]"),
-            ("ROUND(x), NOT e = 1, '1'::BOOL FROM stored WHERE k = 'a'", "[-2,true,false]"),
-            ("key NOT IN ('a', NULL), 2.7::INT, ROUND(-2.5) FROM t WHERE key = 'b'", "[true,2,-2]"),
-        ];
-        let version_1 = json!({ "ottla.sql.expression.version": "1" });
-        check(&sql, version_1.clone(), &cases).await;
-        let body = response(&sql, "x::INT, NOT e = 1 FROM s WHERE n = 5 EMIT CHANGES LIMIT 1", &version_1).await;
+        let (sql, version_1) = (sources(&cluster).await, json!({ "ottla.sql.expression.version": "1" }));
+        let query = "x::INT, NOT e = 1 FROM s WHERE n = 5";
+        check(&sql, version_1.clone(), &[(query, "[3,null]")]).await;
+        let body = response(&sql, &format!("{query} EMIT CHANGES LIMIT 1"), &version_1).await;
         assert!(body.contains("[2,true]"), "{body}");
-        assert!(!response(&sql, "STDDEV_SAMP(n) FROM s", &version_1).await.contains("likely_mistake"));
         sql.server.stop().await;
     });
 }
@@ -125,7 +108,7 @@ fn other_queries_warn_where_their_result_can_differ() {
             ("n FROM s WHERE n IS NOT NULL OR NOT n = 3", "false if N is null"),
             ("n > 1 FROM s", "false if N is null"),
             ("city || '!' FROM s", "|| ignores CITY"),
-            ("city, STDDEV_SAMP(n) FROM s GROUP BY city", "Write STDDEV"),
+            ("city, STDDEV_SAMP(n) FROM s GROUP BY city", ""),
             ("n FROM s WHERE city <> 'Oslo' OR n IN (1, 2) AND NOT NOT x > 0", ""),
             ("n FROM s WHERE city NOT IN ('Oslo') AND city IS NOT NULL", ""),
             ("n FROM s WHERE city IS NULL OR city NOT IN ('Oslo')", ""),

@@ -156,7 +156,8 @@ fn a_query_waits_at_its_record_during_a_registry_outage() {
 #[test]
 fn a_restart_loop_is_an_error_until_it_ends_and_repeats_no_record() {
     with_node(async |cluster| {
-        let sql = cluster.sql(&[("ksql.fail.on.deserialization.error", "true")]).await;
+        let guarantee = ("ksql.streams.processing.guarantee", "at_least_once");
+        let sql = cluster.sql(&[("ksql.fail.on.deserialization.error", "true"), guarantee]).await;
         cluster.create("s", 1).await;
         cluster.produce("s", &[r#"{"v":1}"#, "invalid", r#"{"v":1}"#].map(|value| ("k", value.to_owned()))).await;
         sql.execute(&format!("CREATE STREAM s (v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON'); {COUNT}")).await;

@@ -45,22 +45,23 @@ fn a_topic_without_a_stream_is_looked_up_by_key() {
         node.cluster.create("orders", 3).await;
         let records = ["new", "paid"].map(|state| ("4711", format!("{{\"state\":\"{state}\"}}")));
         node.cluster.produce("orders", &records).await;
-        let paid = json!(["4711", records[1].1]);
-        assert_eq!(sql.rows("SELECT * FROM orders WHERE key = '4711';").await, [paid]);
-        let header = sql.stream("SELECT * FROM orders WHERE key = '4711';").await.remove(0);
-        assert!(header["warnings"].to_string().contains("Add ORDER BY ROWOFFSET"), "{header}");
-        assert_eq!(sql.rows("SELECT * FROM orders WHERE key = '4711' ORDER BY ROWOFFSET;").await.len(), 2);
+        let all = [json!(["4711", "new"]), json!(["4711", "paid"])];
+        assert_eq!(sql.rows("SELECT * FROM orders WHERE key = '4711';").await, all);
+        let latest = "SELECT * FROM orders WHERE key = '4711' ORDER BY ROWOFFSET DESC LIMIT 1;";
+        assert_eq!(sql.rows(latest).await, all[1..]);
         let field = "SELECT EXTRACTJSONFIELD(value, '$.state') FROM orders WHERE key IN ('4711', '4712');";
-        assert_eq!(sql.rows(field).await, [json!(["paid"])]);
+        assert_eq!(sql.rows(field).await, [json!(["new"]), json!(["paid"])]);
 
         // The schemas stay with the topic.
         let create = "CREATE STREAM s (id BIGINT KEY, item STRING, pieces INT) WITH (KAFKA_TOPIC='stock', FORMAT='AVRO', PARTITIONS=2);
             INSERT INTO s VALUES (7, 'tea', 1); INSERT INTO s VALUES (7, 'pot', 2); DROP STREAM s;";
         sql.execute(create).await;
-        assert_eq!(sql.rows("SELECT item, pieces FROM stock WHERE key = 7;").await, [json!(["pot", 2])]);
+        assert_eq!(
+            sql.rows("SELECT item, pieces FROM stock WHERE key = 7;").await,
+            [json!(["tea", 1]), json!(["pot", 2])]
+        );
         assert_eq!(sql.rows("SELECT * FROM stock;").await, [json!([7, "tea", 1]), json!([7, "pot", 2])]);
         assert_eq!(sql.rows("SELECT COUNT(*) FROM stock;").await, [json!([2])]);
-        assert_eq!(sql.rows("SELECT state FROM orders WHERE key = '4711';").await, [json!(["paid"])]);
         sql.server.stop().await;
     });
 }

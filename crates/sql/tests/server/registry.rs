@@ -147,7 +147,7 @@ impl Handler for Rejecting {
 }
 
 #[test]
-fn a_scan_skips_an_unknown_schema_but_fails_if_the_registry_does() {
+fn a_scan_can_skip_an_unknown_schema_but_fails_if_the_registry_does() {
     with_runtime(async || {
         let (node, listen) = (Node::start().await, vec!["127.0.0.1:0".parse().unwrap()]);
         let registry = HttpServer::start("registry", listen, Arc::new(Rejecting)).await.unwrap();
@@ -155,7 +155,7 @@ fn a_scan_skips_an_unknown_schema_but_fails_if_the_registry_does() {
         node.cluster.create("a", 1).await;
         for (id, expected) in [('\x01', "[1]"), ('\x02', "records_skipped"), ('\x03', "status 403")] {
             node.cluster.produce("a", &[("k", format!("\0\0\0\0{id}\x02\x02"))]).await;
-            let body = response(&sql, "SUM(v) FROM a", &json!({})).await;
+            let body = response(&sql, "SUM(v) FROM a", &json!({ super::scans::SKIP: true })).await;
             assert!(body.contains(expected) && body.contains("\"summary\":{") == (id != '\x03'), "{body}");
         }
         sql.server.stop().await;

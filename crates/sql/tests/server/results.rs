@@ -15,6 +15,32 @@ async fn insert_at(sql: &Sql, stream: &str, seconds: i64) {
 }
 
 #[test]
+fn a_record_from_the_future_closes_no_window() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        sql.execute(&stream("s", "INT")).await;
+        sql.execute("CREATE TABLE f AS SELECT k, COUNT(*) AS n FROM s WINDOW TUMBLING (SIZE 10 SECONDS, GRACE PERIOD 0 SECONDS) GROUP BY k EMIT FINAL;").await;
+        for seconds in [100, 110] {
+            insert_at(&sql, "s", seconds).await;
+        }
+        cluster.records("F", 1).await;
+        for seconds in [2_100_000_000, 111, 120] {
+            insert_at(&sql, "s", seconds).await;
+        }
+        cluster.records("F", 2).await;
+        sql.server.stop().await;
+        let sql = cluster.sql(&[]).await;
+        for seconds in [121, 122, 130] {
+            insert_at(&sql, "s", seconds).await;
+        }
+        cluster.records("F", 3).await;
+        let rows = sql.rows("SELECT WINDOWSTART, n FROM f EMIT CHANGES LIMIT 3;").await;
+        assert_eq!(rows, [json!([100_000, 1]), json!([110_000, 2]), json!([120_000, 3])]);
+        sql.server.stop().await;
+    });
+}
+
+#[test]
 fn a_closed_session_is_not_merged_again() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
@@ -178,7 +204,7 @@ fn results_beyond_the_sizes_of_queues_and_caches_are_complete() {
         let mut found = sql.rows(&lookup(1_000)).await;
         found.sort_by_key(|row| row[0].as_str().unwrap().parse::<u32>().unwrap());
         assert_eq!(found, expected[..1_000]);
-        assert!(sql.query(&lookup(1_001)).await.1.to_string().contains("up to 1000 keys"));
+        assert_eq!(sql.rows(&lookup(1_001)).await.len(), 1_001);
         sql.server.stop().await;
     });
 }

@@ -79,13 +79,11 @@ fn the_wait_is_bounded_shows_progress_and_can_be_canceled() {
         let sql = cluster.sql(&[("ksql.streams.commit.interval.ms", "600000")]).await;
         topic(&cluster, "numbers", &[r#"{"n":1}"#]).await;
         sql.execute(&format!("{SOURCE} CREATE STREAM a AS SELECT * FROM s;")).await;
-        for (column, last) in [("n", "has not caught up, and has a lag of 1"), ("nothing", "errorMessage")] {
-            let request = json!({ "ksql": format!("SELECT SUM({column}) FROM a;"), "properties": { WAIT: 1_500 } });
-            let (_, body) = sql.post("/query?progress=true", &request, "application/vnd.ksql.v1+json").await;
-            let items: Vec<Json> = serde_json::from_str(&body).unwrap();
-            assert_eq!(items[0]["progress"]["phase"], "waiting");
-            assert!(items.last().unwrap().to_string().contains(last), "{body}");
-        }
+        let request = json!({ "ksql": "SELECT SUM(n) FROM a;", "properties": { WAIT: 1_500 } });
+        let (_, body) = sql.post("/query?progress=true", &request, "application/vnd.ksql.v1+json").await;
+        let items: Vec<Json> = serde_json::from_str(&body).unwrap();
+        assert_eq!(items[0]["progress"]["phase"], "waiting");
+        assert!(items.last().unwrap().to_string().contains("has not caught up, and has a lag of 1"), "{body}");
         check(&sql, json!({ WAIT: 3_600_001 }), &[("SUM(n) FROM a", "expected 0 to 3600000")]).await;
         let cancel = eventually("the scan is listed", async || {
             let id = sql.execute("SHOW QUERIES;").await[0]["queries"][1]["id"].clone();

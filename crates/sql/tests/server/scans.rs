@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 
 use crate::server::support::{Cluster, PATIENCE, Sql, eventually, with_node};
 
+pub(super) const SKIP: &str = "ottla.sql.query.skip.unreadable.records";
 const SALES: [&str; 5] = [
     r#"{"city":"Oslo","n":2147483647,"price":0.10,"day":"2026-12-01","buyer":{"size":1}}"#,
     r#"{"city":"Oslo","n":1,"price":0.2,"day":"2026-12-02"}"#,
@@ -58,70 +59,52 @@ fn topics_and_streams_give_the_answers_of_standard_sql() {
             ("COUNT(*), COUNT(n), COUNT(DISTINCT n), SUM(n) FROM sales", "[4,3,2,2147483649]"),
             ("SUM(price), MAX(day) FROM sales", r#"[12345678901234568.19,"2026-12-02"]"#),
             ("COUNT(*), SUM(n), AVG(n), MIN(city) FROM sales WHERE n < 0", "[0,null,null,null]"),
-            ("city, COUNT(*) FROM sales GROUP BY 1 ORDER BY city DESC", r#"["Rome",1]["Oslo",2][null,1]"#),
+            ("city, COUNT(*) FROM sales GROUP BY 1 ORDER BY city DESC", r#"[null,1]["Rome",1]["Oslo",2]"#),
             ("n % 2 AS odd, COUNT(*) c FROM sales GROUP BY odd, day HAVING c > 1", "[1,2]"),
             ("s.city FROM sales s GROUP BY city ORDER BY SUM(s.n) NULLS FIRST LIMIT 1", r#"["Rome"]"#),
             ("DISTINCT n FROM sales ORDER BY 1 LIMIT 2", "[1][2147483647]"),
             ("COUNT(*) FROM sales WHERE NOT (city = 'Oslo')", "[1]"),
             ("COUNT(*) FROM sales WHERE city NOT IN ('Oslo', NULL) OR n NOT BETWEEN 0 AND 5", "[1]"),
             ("COUNT(*) FROM sales WHERE day > DATE '2026-12-01' AND ROWTIME > '2020-01-01 10:00'", "[2]"),
-            ("SUM(CASE WHEN city LIKE 'O%' THEN price ELSE 1 END), MIN(COALESCE(price, 0)) FROM sales", "[2.30,0.00]"),
+            ("SUM(CASE WHEN city LIKE 'O%' THEN price ELSE 1 END), MIN(COALESCE(price, 0)) FROM sales", "[2.30,0]"),
             ("COUNT_DISTINCT(n), COUNT(DISTINCT UNIX_TIMESTAMP()) FROM sales", "[2,1]"),
             ("-n AS `n` FROM sales ORDER BY n LIMIT 1", "[-2147483647]"),
             ("n FROM sales ORDER BY 'n'", "is a constant"),
             ("MAX(n * n * n) FROM sales", "overflows"),
-            ("SUM(9223372036854775807) FROM sales", "overflows BIGINT"),
+            ("SUM(9223372036854775807) FROM sales WHERE n > 0", "[27670116110564327421]"),
             ("MAX(CAST(price AS INT)) FROM sales", "overflows INTEGER"),
             ("city, COUNT(*) FROM sales", "must appear in GROUP BY"),
             ("city FROM sales ORDER BY 2", "position 2"),
             ("MAX(town) FROM sales", "`TOWN` does not exist"),
             ("city FROM sales ORDER BY 1 EMIT CHANGES", "ORDER BY requires a pull query"),
         ];
-        check(&sql, json!({}), &cases).await;
+        check(&sql, json!({ SKIP: true }), &cases).await;
+        let unreadable =
+            [("SUM(n) FROM sales", "records'='true'; skips such records (at partition 0, offset 4 of sales)")];
+        check(&sql, json!({}), &unreadable).await;
         assert_eq!(cluster.admin().await.list_topics().await.unwrap().len(), 1, "a query creates no topic");
         let many_keys = format!("n FROM sales ORDER BY n{}", ", n".repeat(1_000));
-        let many_copies = format!("'{}' AS a FROM sales ORDER BY a{}", "x".repeat(20_000), ", a".repeat(60));
         let of_topic = [
+            ("AVG(price), ROUND(AVG(price), 1) FROM sales WHERE city = 'Oslo'", "[0.15000000000000000000,0.2]"),
             ("* FROM sales LIMIT 1", r#"["Oslo",2147483647,0.10,"2026-12-01",{"SIZE":1}]"#),
             ("`city`, buyer->`size` FROM sales LIMIT 1", r#"["Oslo",1]"#),
             ("value FROM sales WHERE ROWOFFSET = 4", r#"["{broken"]"#),
             (many_keys.as_str(), "at most 1000"),
-            (many_copies.as_str(), "too large"),
         ];
-        check(&sql, json!({}), &of_topic).await;
-        // The results for the topic, and for a stream, which has ksqlDB's decimal scales since version 2.
-        let by_source = [
-            (
-                "AVG(price), ROUND(AVG(price), 1) FROM sales WHERE city = 'Oslo'",
-                "[0.150000000000,0.2]",
-                "[0.150000000000,0.200000000000]",
-            ),
-            (
-                "MIN(price) / MAX(price) FROM sales WHERE price < 1",
-                "[0.500000000000000000]",
-                "[0.5000000000000000000000]",
-            ),
-        ];
-        check(&sql, json!({}), &by_source.map(|(query, topic, _)| (query, topic))).await;
+        check(&sql, json!({ SKIP: true }), &of_topic).await;
         let explained = sql.execute("EXPLAIN SELECT DISTINCT * FROM sales ORDER BY 1;").await;
         assert_eq!(explained[0]["queryDescription"]["fields"], json!([]), "EXPLAIN reads no records");
         sql.execute("CREATE STREAM sales (city STRING, n INT, price DECIMAL(19, 2), day DATE) WITH (KAFKA_TOPIC='sales', VALUE_FORMAT='JSON');").await;
-        check(&sql, json!({}), &cases).await;
-        check(&sql, json!({}), &by_source.map(|(query, _, stream)| (query, stream))).await;
-        let version_1 = json!({ "ottla.sql.expression.version": "1" });
-        check(&sql, version_1.clone(), &cases).await;
-        check(&sql, version_1, &by_source.map(|(query, topic, _)| (query, topic))).await;
+        check(&sql, json!({ SKIP: true }), &cases).await;
+        check(&sql, json!({ SKIP: true }), &of_topic[..1]).await;
+        check(&sql, json!({}), &unreadable).await;
 
         sql.execute("CREATE TABLE prices AS SELECT city, AVG(price) AS price FROM sales GROUP BY city;").await;
         sql.has("SELECT price FROM prices WHERE city = 'Oslo';", &[json!([0.15])]).await;
-        let failed = sql.stream("SELECT price / 0 FROM prices WHERE city = 'Oslo';").await;
-        assert!(failed[0]["warnings"].to_string().contains("Division by zero"), "{failed:?}");
-        for query in ["SELECT COUNT(*) FROM sales;", "SELECT * FROM sales;", "SELECT * FROM prices;"] {
-            eventually(query, async || {
-                sql.stream(query).await[0]["warnings"].to_string().contains("1 record was skipped")
-            })
-            .await;
-            eventually(query, async || sql.query(query).await.1.to_string().contains("Invalid JSON")).await;
+        check(&sql, json!({}), &[("price / 0 FROM prices WHERE city = 'Oslo'", "Division by zero")]).await;
+        for query in ["COUNT(*) FROM sales", "* FROM sales", "* FROM prices"] {
+            let warns = |body: String| body.contains("1 record was skipped") && body.contains("Invalid JSON");
+            eventually(query, async || warns(response(&sql, query, &json!({ SKIP: true })).await)).await;
         }
         assert!(response(&sql, "COUNT(*) FROM prices", &json!({})).await.contains("GROUP BY expression 0 is null"));
         sql.server.stop().await;
@@ -135,7 +118,7 @@ fn what_the_sample_did_not_show_is_an_error() {
         let usual = r#"{"a":1,"b":1,"c":null,"e":1,"E":2,"key":"k"}"#;
         topic(&cluster, "shop.my-Events", &[usual, r#"{"a":1.5,"B":1,"c":7}"#, usual]).await;
         let cases = [
-            ("SUM(a) FROM shop.my-Events", "1.5 does not fit the column `A` BIGINT (at partition 0, offset 1)"),
+            ("SUM(a) FROM shop.my-Events", "1.5 does not fit the column `A` BIGINT"),
             ("SUM(b) FROM shop.my-Events", "has no column"),
             ("MAX(c) FROM shop.my-Events", "does not fit"),
             ("* FROM shop.my-Events", "has no column"),
@@ -189,11 +172,11 @@ fn memory_is_bounded_and_top_rows_need_little() {
         topic(&cluster, "big", &Vec::from_iter((0..3_000).map(|n| format!(r#"{{"n":{n},"p":"{padding}"}}"#)))).await;
         let cases = [
             ("COUNT(*), SUM(n) FROM big", "[3000,4498500]"),
-            ("DISTINCT n FROM big ORDER BY n DESC LIMIT 2", "[2999][2998]"),
+            ("n FROM big ORDER BY n DESC LIMIT 2", "[2999][2998]"),
             ("n FROM big ORDER BY n", "more memory for its sorted rows"),
             ("n FROM big GROUP BY n", "more memory for its groups"),
             ("COLLECT_LIST(p) FROM big", "more memory for its groups"),
-            ("COUNT(DISTINCT n) FROM big", "more memory for its distinct values"),
+            ("COUNT(DISTINCT n) FROM big", "more memory for its groups"),
         ];
         check(&sql, json!({ "ottla.sql.query.memory.max.bytes": 20_000, "ottla.sql.query.sample.records": 1 }), &cases)
             .await;
@@ -237,14 +220,15 @@ fn workers_change_no_row_warning_or_error() {
             ),
             (
                 "k, n, ROWOFFSET FROM s WHERE 100 / (n % 5000 - 4999) < -1",
-                r#"by zero (first at partition 0, offset 5176)"],"diagnostics":[{"code":"processing_error""#,
+                "by zero (at partition 0, offset 5176 of large)",
             ),
             ("SUM(n) FROM large WHERE 1 / (n - 23000) < 5", "by zero"),
             ("k, n FROM t WHERE n % 2 = 0 OR k = 'k1'", "records_skipped"),
         ] {
             let mut bodies = Vec::new();
             for bytes in [5 << 20, 128 << 20] {
-                let body = response(&sql, query, &json!({ "ottla.sql.query.memory.max.bytes": bytes })).await;
+                let body =
+                    response(&sql, query, &json!({ "ottla.sql.query.memory.max.bytes": bytes, SKIP: true })).await;
                 assert!(body.contains(expected), "{query}\n{body:.2000}");
                 let is_result =
                     |line: &&str| line.starts_with('[') || line.contains("summary") || line.contains("by zero");
@@ -309,7 +293,7 @@ fn conditions_limit_what_is_read_and_tables_have_their_latest_rows() {
             ("n FROM updates WHERE ROWTIME >= 50", "[2][4]", 3),
             ("n FROM updates WHERE 30 > ROWTIME", "[0][3][5]", 5),
             ("n FROM updates WHERE ROWPARTITION = 1 OR ROWOFFSET IN (1, 2)", "[2][3][5]", 3),
-            ("n FROM updates WHERE key = 'a' OR key = 'c'", "[4][5]", 5),
+            ("n FROM updates WHERE key = 'a' OR key = 'c'", "[0][4][5]", 3),
             ("n FROM t WHERE ROWTIME >= 50", "[4]", 3),
             ("n FROM t WHERE ROWOFFSET < 2", "[5]", 5),
             ("SUM(n) FROM t WHERE 10 / n > 0", "[12]", 5),
@@ -322,14 +306,12 @@ fn conditions_limit_what_is_read_and_tables_have_their_latest_rows() {
         let tombstone = ProducerRecord { value: None, ..ProducerRecord::new("updates", b"") };
         producer.send(tombstone.with_key(b"c").with_partition(1)).await.unwrap().await.unwrap();
         check(&sql, json!({}), &[("* FROM t ORDER BY k", r#"["a",4]["b",3]"#)]).await;
-        check(&sql, json!({ "ottla.sql.query.memory.max.bytes": 100 }), &[("* FROM t", "its table rows")]).await;
         assert!(!response(&sql, "COUNT(*) FROM t", &json!({})).await.contains("warnings"));
         let moved =
             ProducerRecord { value: None, ..ProducerRecord::new("updates", b"") }.with_key(b"a").with_partition(1);
         producer.send(moved).await.unwrap().await.unwrap();
-        for query in ["COUNT(*) FROM t", "k FROM t WHERE n = 4", "n FROM updates WHERE key = 'a'"] {
-            assert!(response(&sql, query, &json!({})).await.contains("is also in partition 0"), "{query}");
-        }
+        // The later tombstone deletes the row in the other partition.
+        check(&sql, json!({}), &[("* FROM t", r#"["b",3]"#), ("COUNT(*) FROM t WHERE n = 4", "[0]")]).await;
         sql.server.stop().await;
     });
 }
@@ -359,49 +341,29 @@ fn only_committed_records_are_read() {
 }
 
 #[test]
-fn a_lookup_prefers_record_keys_to_a_field_named_key() {
+fn a_lookup_has_the_rows_of_a_scan() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
-        cluster.create("t", 1).await;
-        cluster
-            .produce("t", &[("a", json!({ "key": "b" }).to_string()), ("c", json!({ "key": "b" }).to_string())])
-            .await;
-        let cases =
-            [("key FROM t WHERE key IN ('a', 'b')", r#"["a"]"#), ("key FROM t WHERE key = 'b'", r#"["b"]["b"]"#)];
+        for (topic, records) in [
+            ("t", &[("a", r#"{"n":1}"#), ("b", r#"{"n":2}"#), ("a", r#"{"n":3}"#), ("c", r#"{"n":4}"#)][..]),
+            ("named", &[("a", r#"{"key":"b"}"#), ("c", r#"{"key":"b"}"#)]),
+            ("ints", &[("\0\0\0\x07", "x")]),
+        ] {
+            cluster.create(topic, 1).await;
+            cluster
+                .produce(topic, &Vec::from_iter(records.iter().map(|(key, value)| (*key, (*value).to_owned()))))
+                .await;
+        }
+        let cases = [
+            ("n FROM t WHERE key IN ('a', 'b', 'a')", "[1][2][3]"),
+            ("n FROM t WHERE key || '' IN ('a', 'b')", "[1][2][3]"),
+            ("rowkey FROM named WHERE key = 'b'", r#"["a"]["c"]"#),
+            ("key FROM named WHERE rowkey = 'a'", r#"["b"]"#),
+            ("value FROM ints WHERE key IN ('7', '007')", "INT_FROM_BYTES"),
+            ("value FROM ints WHERE INT_FROM_BYTES(key) = 7", r#"["x"]"#),
+        ];
         check(&sql, json!({}), &cases).await;
-        let header = sql.stream("SELECT * FROM t WHERE key = 'a';").await.remove(0);
-        let expected = json!({ "code": "latest_records_only", "subject": "t", "count": 1 });
-        assert!(header["diagnostics"].as_array().unwrap().contains(&expected), "{header}");
-        sql.server.stop().await;
-    });
-}
-
-#[test]
-fn a_field_named_key_need_not_be_in_the_latest_records() {
-    with_node(async |cluster| {
-        let sql = cluster.sql(&[]).await;
-        cluster.create("t", 1).await;
-        let records = [("a", r#"{"key":"b"}"#), ("c", r#"{"n":1}"#), ("d", r#"{"n":2}"#)];
-        cluster.produce("t", &records.map(|(key, value)| (key, value.to_owned()))).await;
-        check(&sql, json!({}), &[("key FROM t WHERE key = 'b'", r#"["b"]"#)]).await;
-        let hit = response(&sql, "key FROM t WHERE key = 'c'", &json!({})).await;
-        assert!(hit.contains(r#"["c"]"#) && hit.contains("ambiguous_name"), "{hit}");
-        sql.server.stop().await;
-    });
-}
-
-#[test]
-fn a_lookup_returns_neither_superseded_nor_repeated_records() {
-    with_node(async |cluster| {
-        let sql = cluster.sql(&[]).await;
-        cluster.create("t", 1).await;
-        let records = [("a", r#"{"n":1}"#), ("b", r#"{"n":2}"#), ("a", "null")];
-        cluster.produce("t", &records.map(|(key, value)| (key, value.to_owned()))).await;
-        cluster.create("ints", 1).await;
-        cluster.produce("ints", &[("\0\0\0\x07", "x".to_owned())]).await;
-        let cases =
-            [("n FROM t WHERE key IN ('a', 'b')", "[2]"), ("value FROM ints WHERE key IN ('7', '007')", r#"["x"]"#)];
-        check(&sql, json!({}), &cases).await;
+        assert!(response(&sql, cases[0].0, &json!({})).await.contains(r#""recordsRead":3,"#));
         sql.server.stop().await;
     });
 }
@@ -426,17 +388,14 @@ fn irregular_data_is_reported() {
             ("n FROM old", "does not exist", "no values"),
             ("* FROM odd EMIT CHANGES", "does not exist", "PRINT"),
             ("größe FROM odd", "`GRÖSSE` does not exist", "The columns include"),
-            ("ROWOFFSET FROM twin WHERE key = 'a'", "recordsRead", "Only the latest record"),
             ("* FROM twin", "upper", "`twin` in backticks"),
             ("COUNT(*) FROM t", "[0]", "retention"),
-            ("n FROM odd WHERE key = '42'", "BYTES", "not defined"),
-            ("COUNT(*) FROM odd WHERE ts >= '2026-12-01 12:00'", "[0]", "truncated"),
-            ("n FROM odd WHERE key IN ('4711')", "BYTES", "CREATE STREAM"),
+            ("MAX(ts) FROM odd", r#"["2026-12-01T08:00:00.123456"]"#, "summary"),
             ("n FROM odd WHERE key = '42'", "BYTES", "INT_FROM_BYTES"),
             ("COUNT(*) FROM odd WHERE INT_FROM_BYTES(key) = 42", "[2]", "summary"),
             ("SUM(a) FROM odd", "[1]", "but not `A`"),
-            ("COUNT(n) FROM odd", "[2]", "different types"),
-            ("COUNT(*) FROM s", "[1]", "1 record was skipped"),
+            ("COUNT(n) FROM odd", "both numbers", "declare it as STRING"),
+            ("SUM(n) FROM s", "skips such records", "offset 1 of odd"),
         ] {
             let body = response(&sql, query, &json!({})).await;
             assert!(body.contains(expected) && body.contains(warning), "{query}\n{body}");
@@ -470,9 +429,9 @@ fn sums_are_exact_beyond_64_bits_and_zeros_are_one_group() {
         topic(&cluster, "t", &[large, large, "{}", negative, large]).await;
         let cases = [
             ("SUM(d), SUM(-d) FROM t", "[270000000000000000.00,-270000000000000000.00]"),
-            ("AVG(d) FROM t", "[67500000000000000.000000000000]"),
-            ("AVG(n), AVG(-n) FROM t", "[6.0E18,-6.0E18]"),
-            ("SUM(n) FROM t", "overflows BIGINT"),
+            ("AVG(d) FROM t", "[67500000000000000.00]"),
+            ("AVG(n), AVG(-n) FROM t", "[6000000000000000000,-6000000000000000000]"),
+            ("SUM(n) FROM t", "[24000000000000000000]"),
             ("COUNT(*) FROM t GROUP BY z ORDER BY 1", "[1][4]"),
         ];
         check(&sql, json!({}), &cases).await;

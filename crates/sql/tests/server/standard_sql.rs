@@ -52,21 +52,30 @@ const SCALARS: [(&str, &str); 19] = [
     ("ROUND(size, -1), MOD(size, 4), LOG10(100), (size > 1) IS NOT TRUE", "10,3,2.0,false"),
 ];
 
+/// The parts of these values that have another type or value in a pull query.
+const OF_POSTGRESQL: &[(&str, &str)] = &[
+    ("2025,2026,1,13,2", "2025,2026.0,1,13,2"),
+    ("2025-10-01", "2025-10-01T00:00:00.000"),
+    ("47045.678", "47045.678000"),
+];
+
 #[test]
-fn scalars_have_the_same_values_in_scans_and_persistent_queries() {
+fn scalars_work_in_scans_and_persistent_queries() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         topic(&cluster, "t", &ROWS).await;
-        for (expressions, values) in SCALARS {
-            check(&sql, json!({}), &[(&format!("{expressions} FROM t LIMIT 1"), &format!("[{values}]"))]).await;
-        }
+        let pulled = SCALARS.map(|(expressions, values)| {
+            let replaced = |values: String, (own, other): &(&str, &str)| values.replace(own, other);
+            (format!("{expressions} FROM t LIMIT 1"), OF_POSTGRESQL.iter().fold(format!("[{values}]"), replaced))
+        });
+        check(&sql, json!({}), &pulled.each_ref().map(|(query, row)| (query.as_str(), row.as_str()))).await;
         let (all, values) = (SCALARS.map(|case| case.0).join(", "), SCALARS.map(|case| case.1).join(","));
         sql.execute(&format!("{STREAM} CREATE STREAM copy AS SELECT {all} FROM s;")).await;
         sql.execute("CREATE TABLE years AS SELECT YEAR(d) y, VAR_POP(size) FROM s GROUP BY YEAR(d);").await;
         let cases = [("* FROM copy LIMIT 1", &*format!("[{values}]")), ("* FROM years WHERE y = 2024", "[2024,2.25]")];
         check(&sql, json!({ "ottla.sql.query.lag.wait.ms": 60_000 }), &cases).await;
         for (query, cause) in [
-            ("days, MEDIAN(x) FROM s GROUP BY days", "require a pull query"),
+            ("days, MEDIAN(x) FROM s GROUP BY days", "requires a pull query"),
             ("days, SUM(x) FILTER (WHERE x > 0) FROM s GROUP BY days", "FILTER requires a pull query"),
             ("* FROM (SELECT * FROM years)", "A subquery requires a pull query"),
             ("y, DATE_TRUNC('mnth', NOW()) FROM years", "not a supported date part"),
@@ -100,12 +109,12 @@ fn pull_queries_have_subqueries_offsets_filters_and_percentiles() {
                 let inner = format!("{}0{} FROM t", open.repeat(depth), close.repeat(depth));
                 let query = format!("{}{inner}{}", "* FROM (SELECT ".repeat(queries), ")".repeat(queries));
                 let body = response(&sql, &query, &json!({})).await;
-                assert!(["recordsRead", "too deeply", "cannot be used"].iter().any(|end| body.contains(end)), "{body}");
+                assert!(["recordsRead", "too deeply", "not allowed in"].iter().any(|end| body.contains(end)), "{body}");
             }
         }
         let cases = [
             ("size FROM t OFFSET 3", "[10]"),
-            ("DISTINCT days FROM t ORDER BY ALL DESC LIMIT 1 OFFSET 1", "[2]"),
+            ("DISTINCT days FROM t ORDER BY ALL DESC LIMIT 1 OFFSET 1", "[3]"),
             ("size FROM t ORDER BY 1 OFFSET 1 ROW FETCH NEXT 2 ROWS ONLY", "[4][7]"),
             (
                 "days > 2, COUNT(*) FILTER (WHERE size > 3), SUM(size) FILTER (x > 9) FROM t GROUP BY ALL",
@@ -113,14 +122,14 @@ fn pull_queries_have_subqueries_offsets_filters_and_percentiles() {
             ),
             (
                 "MEDIAN(size), MEDIAN(DISTINCT days), QUANTILE_CONT(x, 0.75), MEDIAN(d), VARIANCE(size) FROM t",
-                r#"[5.5,2.5,1.5,"2024-01-31T00:00:00.000",15.0]"#,
+                r#"[5.5,2.5,1.5,"2024-01-31T00:00:00.000",15.0000000000000000]"#,
             ),
             (
                 "PERCENTILE_DISC(0.5) WITHIN GROUP (ORDER BY size DESC), QUANTILE_DISC(size, 0.5), STRING_AGG(days, '|') FROM t",
                 r#"[7,4,"2|3|3"]"#,
             ),
-            ("MEDIAN(x), STDDEV(size), STDDEV_POP(size) FROM t WHERE size = '10'", "[null,null,0.0]"),
-            ("ROUND(x), ROUND(x, 0), ROUND(x::DOUBLE), LPAD('', days, '*') FROM t LIMIT 1", r#"[-2,-2,-2,"**"]"#),
+            ("MEDIAN(x), STDDEV(size), STDDEV_POP(size) FROM t WHERE size = '10'", "[null,null,0]"),
+            ("ROUND(x), ROUND(x, 0), ROUND(x::DOUBLE), LPAD('', days, '*') FROM t LIMIT 1", r#"[-3,-3,-2.0,"**"]"#),
             ("MAX(q.n) FROM (SELECT days, COUNT(*) n FROM t GROUP BY days) q WHERE days IS NOT NULL", "[2]"),
             ("SUM(size) FROM (SELECT size FROM t LIMIT 2)", "[8]"),
             ("COUNT(*) FROM (SELECT * FROM (SELECT size FROM t ORDER BY size) LIMIT 0)", "[0]"),
@@ -142,12 +151,12 @@ fn pull_queries_have_subqueries_offsets_filters_and_percentiles() {
             ("COUNT(*) FROM (SELECT * FROM t) a JOIN t b ON a.x = b.x", "[3]"),
             ("COUNT(*) FROM t a, t b", "[16]"),
             ("size FROM t WHERE x IN (SELECT x FROM t) ORDER BY 1", "[1][4][7]"),
-            ("DISTINCT ON (x) size FROM t", "DISTINCT ON is not supported"),
-            ("x, COUNT(*) FROM t GROUP BY ROLLUP(x)", "ROLLUP and CUBE are not supported"),
+            ("DISTINCT ON (days) size FROM t ORDER BY days, size", "[7][1][10]"),
+            ("COUNT(*) FROM t GROUP BY ROLLUP(days) ORDER BY 1", "[1][1][2][4]"),
             ("HOUR(débit) FROM t", "neither a time of day nor"),
             ("SUM(débit) FROM t", "TRY_CAST"),
             ("LENGHT(débit) FROM t", "Did you mean LENGTH?"),
-            ("ARRAY_AGG(x) FROM t", "Did you mean COLLECT_LIST?"),
+            ("ARRAY_AGG(days ORDER BY size DESC) FROM t", "[[null,2,3,3]]"),
             ("MEDIAN(débit) FROM t", "cannot interpolate STRING"),
             ("QUANTILE_CONT(x, 2) FROM t", "from 0 to 1"),
             ("AVG(at - d) FROM t", "EPOCH"),
@@ -156,7 +165,7 @@ fn pull_queries_have_subqueries_offsets_filters_and_percentiles() {
             (&format!("TO_CHAR(d, '{}') FROM t", "-".repeat(1_001)), "limited to 1000"),
         ];
         check(&sql, json!({}), &cases).await;
-        let rows = "FROM (SELECT UNNEST(GENERATE_SERIES(1, 99)) n FROM (SELECT UNNEST(GENERATE_SERIES(1, 99)) FROM t))";
+        let rows = "FROM t, LATERAL GENERATE_SERIES(size, size + 9800) n";
         let cases = [(&*format!("COUNT(*) {rows}"), "[39204]"), (&format!("MEDIAN(n) {rows}"), "ALTER SYSTEM")];
         check(&sql, json!({ "ottla.sql.query.memory.max.bytes": 100_000 }), &cases).await;
         let body = response(&sql, "days, avg( x ) FROM t GROUP BY 1", &json!({})).await;
@@ -174,12 +183,18 @@ fn a_likely_mistake_keeps_its_meaning_and_gets_the_right_spelling() {
         let cases = [
             ("FORMAT_DATE(d, 'YYYY-MM')", r#"["2026-12"]"#, "mean 'yyyy-MM'", "FORMAT_DATE(d, 'YYYY-ww')"),
             ("FORMAT_TIMESTAMP(at, 'hh:MM')", r#"["01:12"]"#, "mean 'HH:mm'", "FORMAT_TIMESTAMP(at, 'h:mm a ''Y''')"),
-            (r"REGEXP_REPLACE('ab', '(a)b', '\1')", r#"["1"]"#, "Write $1", r"REGEXP_REPLACE('a', 'a', '\\1')"),
+            (r"REGEXP_REPLACE('ab', '(a)b', '\1')", r#"["1"]"#, "Write $1", r"REGEXP_REPLACE('a', '(a)', '\1', 'g')"),
             ("d = '2025-12'", "[false]", "DATE_TRUNC('month'", "débit = '2025-12'"),
-            ("d BETWEEN '2024' AND '2025'", "[false]", "DATE_TRUNC('year'", "d >= '2025-12'"),
+            ("d BETWEEN '2024' AND '2025'", "[false]", "DATE_TRUNC('year'", "d >= '2025-12-01'"),
         ];
         for (wrong, value, hint, right) in cases {
             for source in ["t", "s", "s EMIT CHANGES", "(SELECT * FROM t)"] {
+                // Standard SQL refuses the other mistakes.
+                if !wrong.starts_with("FORMAT") && !source.contains("EMIT") {
+                    let cause = if wrong.starts_with('d') { "not a valid DATE" } else { "Add 'g' for all matches" };
+                    check(&sql, json!({}), &[(&format!("{wrong} FROM {source}"), cause)]).await;
+                    continue;
+                }
                 let earliest = json!({ "auto.offset.reset": "earliest" });
                 let body = response(&sql, &format!("{wrong} FROM {source} LIMIT 1"), &earliest).await;
                 assert!(body.contains(value) && body.matches(hint).count() == 1, "{source}: {body}");
@@ -187,9 +202,6 @@ fn a_likely_mistake_keeps_its_meaning_and_gets_the_right_spelling() {
             let body = response(&sql, &format!("{right} FROM t"), &json!({})).await;
             assert!(body.contains("recordsRead") && !body.contains("warnings"), "{body}");
         }
-        topic(&cluster, "years", &[r#"{"2024":7,"d":"2026-02-13"}"#, r#"{"2024":8,"d":"01/03/2026"}"#]).await;
-        let body = response(&sql, "SUM(2024), MAX(d) FROM years", &json!({})).await;
-        assert!(body.contains("write SUM(`2024`)") && body.contains("compared as text"), "{body}");
         let created =
             sql.execute(&format!("CREATE STREAM c AS SELECT {} FROM s;", cases.map(|case| case.0).join(", "))).await;
         // One more says that the comparisons of d are false for a null.

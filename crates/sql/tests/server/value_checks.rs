@@ -1,4 +1,4 @@
-//! A query warns if, and only if, its values make a division drop digits or make the order of text misleading.
+//! A query warns if, and only if, its values make the order of text misleading.
 
 use serde_json::json;
 
@@ -10,50 +10,13 @@ async fn check(sql: &Sql, cases: &[(&str, &str, &str)]) {
     let mut failures = Vec::new();
     for (query, row, warning) in cases {
         let body = response(sql, query, &json!({ "ottla.sql.query.lag.wait.ms": 60_000 })).await;
-        let warnings = body.matches("digits_dropped").count() + body.matches("compared_as_text").count();
+        let warnings = body.matches("compared_as_text").count();
         let has_row = body.lines().any(|line| line == *row);
         if !has_row || !body.contains(warning) || warnings != usize::from(!warning.is_empty()) {
             failures.push(format!("{query}\nexpected {row} {warning}\n{body:.2000}"));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-}
-
-#[test]
-fn a_division_warns_if_it_drops_digits() {
-    with_node(async |cluster| {
-        let sql = cluster.sql(&[]).await;
-        topic(&cluster, "t", &[r#"{"a":7,"b":2,"n":1}"#; 3]).await;
-        let cases = [
-            ("SUM(a) / SUM(b) FROM t", "[3]", "21 / 6 returned 3. To keep it, write a::DOUBLE / b"),
-            ("(a / b - 1) * 100 FROM t", "[200]", "7 / 2 returned 3"),
-            ("SUM(n / 3.0) FROM t", "[0.999999]", "1 / 3.0 returned 0.333333. For more digits"),
-            ("n / 1024.0 FROM t", "[0.000977]", "returned 0.000977"),
-            ("ROUND(a / b, 1) FROM t", "[3]", "7 / 2"),
-            ("COUNT(*) FROM (SELECT * FROM t) WHERE -a / b = -3", "[3]", "-7 / 2 returned -3"),
-            ("FLOOR(-a / b) FROM t", "[-3]", "to drop it, write CAST(a / b AS BIGINT)"),
-            ("FLOOR(n / -b) FROM t", "[0]", "1 / -2 returned 0"),
-            ("FLOOR(-a / -b), FLOOR(-b / b), CAST(-a / b AS BIGINT) FROM t", "[3,-1,-3]", ""),
-            ("n / 3.0 * 3.0 FROM t", "[0.9999990]", "was rounded"),
-            (
-                "SUM(a)::DOUBLE / SUM(b), SUM(n::DOUBLE / 3.0), MAX(n::DOUBLE / 1024.0) * 1024 FROM t",
-                "[3.5,1.0,1.0]",
-                "",
-            ),
-            ("(a + 1) / b, a / 2.0, NULLIF(a, 7) / b FROM t", "[4,3.500000,null]", ""),
-            ("CASE WHEN a % b = 0 THEN a / b END FROM t", "[null]", ""),
-            ("a / 5 * 5, 5 * (a / 5), FLOOR(a / b), CAST(a / b AS INT) FROM t", "[5,5,3,3]", ""),
-            ("ROUND(n / 3.0, 2), (n / 3.0)::NUMERIC(3, 2) FROM t", "[0.33,0.33]", ""),
-            ("1.000000000000 / 3.0", "[0.333333333333333]", ""),
-        ];
-        check(&sql, &cases).await;
-        // Only the last group has a remainder, and several batches of rows precede it.
-        let late = "REPEAT('x', 100000), 24 / n FROM (SELECT UNNEST(ARRAY[1, 2, 3, 4, 6, 8, 12, 24, 5]) n) GROUP BY n";
-        assert!(response(&sql, late, &json!({})).await.contains("24 / 5 returned 4"));
-        // A response that cannot carry the warning is still complete.
-        assert_eq!(sql.rows("SELECT 7 / 2;").await, [json!([3])]);
-        sql.server.stop().await;
-    });
 }
 
 #[test]
@@ -69,13 +32,11 @@ fn lookups_and_push_queries_check_their_values_but_persistent_queries_do_not() {
         .await;
         sql.has("SELECT half FROM halves;", &[json!([3])]).await;
         let cases = [
-            ("a / 2 FROM s", "[3]", "7 / 2"),
-            ("a / 2 FROM s EMIT CHANGES LIMIT 1", "[3]", "7 / 2"),
+            ("v < '100' FROM s", "[false]", "not as numbers"),
             ("v < '100' FROM s EMIT CHANGES LIMIT 1", "[false]", "not as numbers"),
-            ("a / 7 FROM s EMIT CHANGES LIMIT 1", "[1]", ""),
-            ("half / 2 FROM halves WHERE v = '9'", "[1]", "3 / 2"),
+            ("v < '100' FROM halves WHERE v = '9'", "[false]", "not as numbers"),
             ("half FROM halves WHERE v = '9'", "[3]", ""),
-            ("LEN(key) / 2 FROM t WHERE key = 'k'", "[0]", "1 / 2"),
+            ("v < '100' FROM t WHERE key = 'k'", "[false]", "not as numbers"),
         ];
         check(&sql, &cases).await;
         sql.server.stop().await;
@@ -110,9 +71,9 @@ fn text_warns_if_its_order_is_not_that_of_its_content() {
             ("COUNT(*) FROM t WHERE padded IN ('9:30', '09:30:00', '12:00')", "[1]", ""),
             ("'5%' < '10%'", "[false]", "REGEXP_REPLACE(x, '[,%]', '')"),
             ("'900' < '1,200'", "[false]", "REGEXP_REPLACE(x, '[,%]', '')"),
-            ("UNNEST(ARRAY['9', '100', '12b']) AS n ORDER BY n", r#"["9"]"#, "'100' and '9'"),
-            ("UNNEST(ARRAY['100', '12b', 'a', 'b', '9']) AS n ORDER BY n LIMIT 2", r#"["12b"]"#, "'9' and '100'"),
-            ("1 AS k, UNNEST(ARRAY['9', '100', '12:30']) AS n ORDER BY k, n", r#"[1,"9"]"#, "'100' and '9'"),
+            ("UNNEST(ARRAY['9', '100', '12b']) AS n ORDER BY n", r#"["9"]"#, "'9' and '100'"),
+            ("UNNEST(ARRAY['100', '12b', 'a', 'b', '9']) AS n ORDER BY n LIMIT 2", r#"["12b"]"#, "'100' and '9'"),
+            ("1 AS k, UNNEST(ARRAY['9', '100', '12:30']) AS n ORDER BY k, n", r#"[1,"9"]"#, "'9' and '100'"),
             ("GREATEST('9', '12b', '100')", r#"["9"]"#, "not as numbers"),
             ("LEAST('9', '100')", r#"["100"]"#, "not as numbers"),
             ("ARRAY_MAX(ARRAY['9', '100'])", r#"["9"]"#, "not as numbers"),

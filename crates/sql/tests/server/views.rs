@@ -1,4 +1,4 @@
-//! Materialized views as part of a service. `cargo xtask compat views` compares their results with DuckDB's.
+//! Materialized views as part of a service. `cargo xtask compat views` compares their results with PostgreSQL's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use ottla_env::polling::Polling;
 use serde_json::{Value as Json, json};
 
 use crate::server::event_time::explain;
-use crate::server::scans::{check, response};
+use crate::server::scans::{SKIP, check, response};
 use crate::server::support::{Cluster, Node, PATIENCE, Sql, eventually, with_node, with_runtime};
 
 const SOURCES: &str = "
@@ -22,7 +22,7 @@ const SOURCES: &str = "
 const TOTALS: &str =
     "SELECT category, SUM(amount) AS total FROM orders o JOIN products p ON o.product = p.id GROUP BY category";
 
-async fn refusal(sql: &Sql, statement: &str) -> String {
+pub(super) async fn refusal(sql: &Sql, statement: &str) -> String {
     let error = sql.ksql(statement).await.err().unwrap_or_else(|| panic!("accepted: {statement}"));
     error["message"].as_str().unwrap().to_owned()
 }
@@ -144,7 +144,7 @@ fn a_view_is_refused_while_an_earlier_server_is_in_the_group() {
         let has_joined =
             async || admin.describe_streams_group(group).await.is_ok_and(|found| !found.members.is_empty());
         eventually("the earlier server has joined", has_joined).await;
-        assert!(refusal(&sql, &create).await.contains("cannot run this materialized view: 127.0.0.1:1"));
+        assert!(refusal(&sql, &create).await.contains("cannot run this view: 127.0.0.1:1"));
         assert!(!resources(&cluster).await.contains("T"));
         earlier.leave().await.unwrap();
         sql.execute(&create).await;
@@ -163,7 +163,7 @@ fn relational_pull_queries_fail_at_errors_and_at_the_memory_limit() {
             ("COUNT(*) FROM numbers a, numbers b", "[90000]"),
             ("a.n, b.n FROM numbers a, numbers b ORDER BY 2, 1", "ottla.sql.query.memory.max.bytes"),
             ("1 / (a.n - b.n) FROM numbers a JOIN numbers b USING (n)", "zero"),
-            ("COALESCE(amount, 0.5) FROM orders WHERE amount = 3", "[3.0]"),
+            ("COALESCE(amount, 0.5) FROM orders WHERE amount = 3", "[3]"),
         ];
         check(&sql, json!({ "ottla.sql.query.memory.max.bytes": 4_000_000 }), &cases).await;
 
@@ -190,7 +190,11 @@ fn warnings_about_invalid_rows_survive_a_restart_and_end_with_these_rows() {
         let sql = cluster.sql(&[]).await;
         sql.execute(SOURCES).await;
         cluster.produce("orders", &[("", "not JSON".to_owned())]).await;
-        sql.execute("CREATE MATERIALIZED VIEW t AS SELECT 12 / (SUM(amount) - 7) AS part FROM orders;").await;
+        let create = "CREATE MATERIALIZED VIEW t AS SELECT 12 / (SUM(amount) - 7) AS part FROM orders;";
+        sql.execute(create).await;
+        let names_remedy = async || explain(&sql).await["queryDescription"]["queryErrors"].to_string().contains(SKIP);
+        eventually("the view stops", names_remedy).await;
+        sql.execute(&format!("DROP MATERIALIZED VIEW t; SET '{SKIP}'='true'; {create}")).await;
         sql.has("SELECT * FROM t;", &[json!([Json::Null])]).await;
         sql.server.stop().await;
 
@@ -267,8 +271,8 @@ fn a_view_warns_if_it_may_have_missed_a_tombstone_or_has_lost_its_topic() {
             .create_topic_if_missing(NewTopic { name: "T".to_owned(), ..NewTopic::default() }, false)
             .await
             .unwrap();
-        let warns = async || response(&sql, "* FROM t", &json!({})).await.contains("lost its earlier rows");
-        eventually("the view warns about its topic", warns).await;
+        let warns = async || response(&sql, "* FROM t", &json!({})).await.contains("the topic T was recreated");
+        eventually("the view is refused", warns).await;
         sql.server.stop().await;
     });
 }

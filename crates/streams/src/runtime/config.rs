@@ -153,6 +153,10 @@ properties! {
         /// them may hold records back or lower their timestamps, except for a stream-stream join.
         #[doc(hidden)]
         pub closes_across_partitions: bool = false,
+        /// With `watermark.future.ignore`, whether a task with ordered input closes windows by its stream time until it
+        /// meets a record from the future.
+        #[doc(hidden)]
+        pub prefers_stream_time: bool = false,
         /// An output topic whose `retention.ms` counts from the time of the write, even for old timestamps.
         #[doc(hidden)]
         pub retained_output: Option<String> = None,

@@ -23,7 +23,7 @@ use super::watermark::Watermarks;
 use super::watermark::poll::EventTimeStatus;
 use super::window_changelogs::WindowChangelogs;
 use super::{group, partitions};
-use crate::store::{DiskStores, StateFull};
+use crate::store::DiskStores;
 use crate::{Flow, GlobalTask, HandlerResponse, RecordCounts, TaskConfig, TaskId, Topology};
 
 /// An instance of an application. Instances with the same `application.id` share the tasks of the topology.
@@ -180,10 +180,10 @@ impl KafkaStreams {
         }
     }
 
-    /// Commits, and ends in [`State::Error`] because the state has no more space.
+    /// Commits, and ends in [`State::Error`] with this cause.
     #[doc(hidden)]
-    pub fn stop_full(&self, cause: StateFull) {
-        self.supervised.fail(RuntimeError::StateFull(cause));
+    pub fn stop_with(&self, cause: RuntimeError) {
+        self.supervised.fail(cause);
     }
 
     /// Stops the processing of records. The instance keeps its tasks, and its standby tasks go on.

@@ -103,7 +103,7 @@ impl Watermarks {
         let mut watermarks = Self {
             group: config.application_id.clone(),
             is_enabled: config.watermark_enable,
-            ignores_future: config.watermark_future_ignore,
+            ignores_future: config.watermark_future_ignore && !config.prefers_stream_time,
             idle_ms: millis(config.watermark_idle),
             windows: topology.window_inputs(&config.application_id),
             own_flows: topology.flows(&config.application_id),

@@ -36,6 +36,9 @@ impl Task {
     pub(crate) fn resume_time(&mut self, committed: CommittedTime) {
         let state = &mut self.state;
         (state.time.counts, state.time.reported) = (committed.counts, committed.counts);
+        if committed.watermark_ms.is_some() && state.time.settings.ignores_future {
+            state.time.ignored_ms = state.nodes.iter().map(|node| node.observed_ms).max().unwrap_or(-1);
+        }
         if committed.watermark_ms.is_some() || state.time.watermark_ms != UNLIMITED {
             state.reset_watermarks(committed.output_ms.unwrap_or(state.stream_time_ms));
             state.time.watermark_ms = committed.watermark_ms.unwrap_or(state.stream_time_ms);
@@ -53,6 +56,10 @@ impl Task {
     /// Raises the watermark. [`UNLIMITED`] removes it, once all windows before the stream time are emitted.
     pub(crate) fn raise_watermark(&mut self, mut watermark_ms: i64) {
         let state = &mut self.state;
+        // Without a watermark, the nodes would close windows by the record from the future that they have seen.
+        if watermark_ms == UNLIMITED && state.time.ignored_ms > state.stream_time_ms {
+            watermark_ms = state.stream_time_ms.max(state.time.final_ms);
+        }
         state.time.is_last = watermark_ms == UNLIMITED;
         match (state.time.watermark_ms, watermark_ms) {
             (UNLIMITED, UNLIMITED) => return,
@@ -191,6 +198,13 @@ impl TaskState {
     pub(super) fn check_timestamp(&mut self, timestamp_ms: i64, is_repartitioned: bool) -> bool {
         let is_future = timestamp_ms > self.wall_clock_ms.saturating_add(self.time.settings.future_ms);
         self.time.counts.future += u64::from(is_future && !is_repartitioned);
-        !(is_future && self.time.settings.ignores_future)
+        let is_ignored = is_future && self.time.settings.ignores_future;
+        if is_ignored && self.stores.iter().any(|store| store.spec.kind.follows_watermark()) {
+            (self.time.ignored_ms, self.time.is_last) = (self.time.ignored_ms.max(timestamp_ms), false);
+            if self.time.watermark_ms == UNLIMITED {
+                self.reset_watermarks(self.stream_time_ms);
+            }
+        }
+        !is_ignored
     }
 }

@@ -10,9 +10,10 @@ use super::{OutputFormat, descriptions};
 /// A list: the type and the field of its entity, and the columns with the fields of an element.
 type List = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
 
-const LISTS: [List; 10] = [
+const LISTS: [List; 11] = [
     ("streams", "streams", SOURCES_OF_STREAMS),
     ("tables", "tables", SOURCES_OF_TABLES),
+    ("views", "views", &[("View Name", "name"), ("Query", "query")]),
     (
         "queries",
         "queries",

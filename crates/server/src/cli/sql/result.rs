@@ -160,6 +160,11 @@ impl<'c> QueryResult<'c> {
 
     fn header(&mut self, header: &Tree) -> anyhow::Result<()> {
         self.columns = columns(header.get("schema").and_then(Tree::scalar).unwrap_or_default())?;
+        // The schema has ksqlDB's types, in which a NUMERIC has a fixed scale.
+        let standard = list(header, "standardTypes").iter().map(|sql_type| format!("C {}", plain(sql_type)));
+        for (column, declaration) in self.columns.iter_mut().zip(standard) {
+            column.sql_type = columns(&declaration)?.pop().context("a column has no type")?.sql_type;
+        }
         let names = self.columns.iter().map(|column| column.name.clone());
         if let Some(file) = &mut self.file {
             for column in &self.columns {
@@ -349,10 +354,12 @@ fn column_type(sql_type: &SqlType) -> ColumnType {
         SqlType::Integer | SqlType::Bigint => ColumnType::Integer,
         SqlType::Double => ColumnType::Double,
         SqlType::Decimal { scale, .. } => ColumnType::Decimal { scale: *scale },
+        // The scale grows with the values.
+        SqlType::Numeric => ColumnType::Decimal { scale: 0 },
         SqlType::Date => ColumnType::Date,
         SqlType::Time => ColumnType::Time,
         // A timestamp is an instant, which the server writes in UTC without an offset.
-        SqlType::Timestamp => ColumnType::Timestamp { is_utc: true },
+        SqlType::Timestamp | SqlType::TimestampMicros | SqlType::TimestampTz => ColumnType::Timestamp { is_utc: true },
         SqlType::String | SqlType::Bytes | SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => {
             ColumnType::Text
         }

@@ -364,18 +364,14 @@ fn destructive(statement: &str, variables: &Variables) -> Option<String> {
     }
     match parse(statement, &Types::new(), variables).unwrap_or_default().pop().map(|parsed| parsed.statement) {
         Some(Statement::DropSource { delete_topic: false, .. } | Statement::DropType { .. }) => None,
-        // The parser represents it as DROP TABLE … DELETE TOPIC.
-        Some(Statement::DropSource { name, .. }) if drops_view(statement) => {
+        Some(Statement::DropView { is_materialized: false, .. }) => None,
+        Some(Statement::DropView { name, .. }) => {
             Some(format!("DROP MATERIALIZED VIEW {name}, which deletes its topic"))
         }
         Some(parsed) => Some(parsed.to_string()),
         // The server may accept syntax that this parser does not.
         None => Some(statement.to_owned()),
     }
-}
-
-fn drops_view(statement: &str) -> bool {
-    statement.split_whitespace().nth(1).is_some_and(|word| word.eq_ignore_ascii_case("MATERIALIZED"))
 }
 
 /// Whether the last line of `PRINT` is an error, which has no marker: it is neither a format nor the end of a record.
@@ -387,7 +383,8 @@ fn is_print_error(last: &str) -> bool {
 /// Whether a SELECT has no EMIT clause.
 fn is_pull(statement: &str, variables: &Variables) -> bool {
     match parse(statement, &Types::new(), variables).unwrap_or_default().pop().map(|parsed| parsed.statement) {
-        Some(Statement::Query(query)) => query.emit.is_none(),
+        Some(Statement::Select(_)) => true,
+        Some(Statement::Query(_)) => false,
         // Only the server can parse a statement that uses a type from CREATE TYPE.
         _ => !statement.split_whitespace().any(|word| word.eq_ignore_ascii_case("EMIT")),
     }

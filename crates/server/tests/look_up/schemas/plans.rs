@@ -22,7 +22,7 @@ fn keys_of_other_subjects_are_found_in_all_their_versions() {
         platform.append("t", &[&first[..], &[6]].concat(), b"~o3~").await;
         for (id, expected) in [(1, &["c1"][..]), (2, &["o2"]), (3, &["o3"]), (4, &[])] {
             let key = format!("{{\"id\":{id}}}");
-            for (interface, answer) in platform.answers("t", &key, &format!("'{key}'")).await {
+            for (interface, answer) in platform.answers("t", &key).await {
                 assert_eq!(values(&answer), expected, "{interface}: {answer}");
                 let warns = id == 2 && !["Rust", "REST"].contains(&interface);
                 assert_eq!(answer.contains("several forms"), warns, "{interface}: {answer}");
@@ -32,7 +32,7 @@ fn keys_of_other_subjects_are_found_in_all_their_versions() {
 }
 
 #[test]
-fn sql_uses_the_index_for_any_protobuf_message() {
+fn sql_finds_the_keys_of_any_protobuf_message() {
     with_platform(&[], async |platform| {
         let key = "message K { int64 id = 1; string zone = 2; }";
         let file =
@@ -47,8 +47,6 @@ fn sql_uses_the_index_for_any_protobuf_message() {
         platform.topic_with("one", &[&id[..], &[0, 8, 7]].concat()).await;
         let cases = [
             ("many WHERE key = STRUCT(id := 7, zone := 'a')", FOUND),
-            // A scan does not have this warning.
-            ("many WHERE key = STRUCT(id := 7, zone := 'a')", "many-key were searched"),
             ("many WHERE key = STRUCT(id := 9, zone := '')", FOUND),
             ("many WHERE key = STRUCT(id := 7, zone := 'a') ORDER BY ROWOFFSET", FOUND),
             ("many WHERE key->zone = 'a'", FOUND),
@@ -72,7 +70,7 @@ fn records_behind_an_open_transaction_are_reported() {
             producer.send(ProducerRecord::new(index, b"~new~").with_key(b"c")).await.unwrap().await.unwrap();
             platform.append(index, b"a", b"~new~").await;
             for (key, warns) in [("a", true), ("b", index == "never"), ("c", true)] {
-                let mut answers = platform.answers(index, key, &format!("'{key}'")).await;
+                let mut answers = platform.answers(index, key).await;
                 answers[2].1 += &get(platform.rest, &format!("/topics/{index}/keys/{key}")).await.head;
                 for (interface, answer) in &answers[1..] {
                     assert!(!answer.contains("~new~"), "{interface}: {answer}");
@@ -105,10 +103,9 @@ fn keys_of_unsampled_subjects_are_found() {
             platform.node.fill(topic, 100, 1).await;
             for (id, expected) in [(1, &["new"][..]), (2, &["item"]), (3, &[])] {
                 let key = format!("{{\"id\":{id}}}");
-                let literal = if topic == "typed" { format!("STRUCT(id := {id})") } else { format!("'{key}'") };
                 // On a busy machine, the list of subjects can time out, and servers cache that failure.
                 eventually(&format!("{key} in {topic} has the values {expected:?}"), async || {
-                    let answers = platform.answers(topic, &key, &literal).await;
+                    let answers = platform.answers(topic, &key).await;
                     assert!(answers.iter().all(|(_, answer)| !answer.contains("several forms")), "{answers:?}");
                     answers.iter().all(|(_, answer)| values(answer) == expected)
                 })
@@ -144,7 +141,7 @@ fn a_miss_may_be_incomplete_if_the_registry_has_too_many_key_schemas() {
         }
         producer.flush().await;
         platform.topic_with("t", b"a").await;
-        for (interface, answer) in &platform.answers("t", r#"{"id":1}"#, r#"'{"id":1}'"#).await[1..] {
+        for (interface, answer) in &platform.answers("t", r#"{"id":1}"#).await[1..] {
             assert!(answer.contains("may be incomplete"), "{interface}: {answer}");
         }
         assert_eq!(platform.get(&["t", "a"]).stderr, "");
@@ -160,12 +157,12 @@ fn an_unrelated_subject_with_too_many_encodings_only_adds_a_warning_to_a_miss() 
         platform.schema("other-key", "PROTOBUF", &format!("syntax = \"proto3\"; {wide} {many}")).await;
         platform.topic_with("t", &[&id[..], &[2]].concat()).await;
         eventually("a miss has the warning", async || {
-            let answers = platform.answers("t", r#"{"id":2}"#, "STRUCT(id := 2)").await;
+            let answers = platform.answers("t", r#"{"id":2}"#).await;
             assert!(answers.iter().all(|(_, answer)| !answer.contains("matches more than")), "{answers:?}");
             answers.iter().any(|(_, answer)| answer.contains("too many encodings"))
         })
         .await;
-        for (interface, answer) in platform.answers("t", r#"{"id":1}"#, "STRUCT(id := 1)").await {
+        for (interface, answer) in platform.answers("t", r#"{"id":1}"#).await {
             let is_incomplete = answer.contains("too many encodings") || answer.contains("matches more than");
             assert!(answer.contains(FOUND) && !is_incomplete, "{interface}: {answer}");
         }

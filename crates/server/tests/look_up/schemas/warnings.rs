@@ -45,17 +45,13 @@ fn a_hit_names_its_scope_if_newer_records_can_have_another_subject() {
             if is_uncertain {
                 platform.append(topic, &[&other[..], b"\x02a"].concat(), b"newer").await;
             }
-            let mut answers = platform.answers(topic, "a", "'a'").await.to_vec();
-            let select = json!({ "ksql": format!("SELECT * FROM {topic} WHERE key = 'a';") });
-            answers.push(("WebSocket", platform.websocket(&select).await));
+            let answers = platform.answers(topic, "a").await;
             for (interface, answer) in answers.iter().filter(|(name, _)| !["Rust", "REST"].contains(name)) {
                 assert!(answer.contains(if topic == "typed" { "newer" } else { FOUND }), "{interface}: {answer}");
                 assert_eq!(answer.contains("several forms"), topic == "mixed", "{topic}, {interface}: {answer}");
                 assert_eq!(answer.contains("searched"), is_uncertain, "{topic}, {interface}: {answer}");
             }
         }
-        let miss = platform.websocket(&json!({ "ksql": "SELECT * FROM plain WHERE key = 'b';" })).await;
-        assert!(miss.contains(r#"{"error":"done","warnings":["Only keys without a schema"#), "{miss}");
         for path in ["plain/keys?key=b", "plain/keys?prefix=b", "plain/keys/b", "mixed/keys/a"] {
             let answer = get(platform.rest, &format!("/topics/{path}")).await;
             assert!(format!("{answer:?}").contains("Only keys without a schema"), "{answer:?}");
@@ -187,7 +183,7 @@ fn decimals_are_read_with_the_scale_of_their_writer() {
             let prefix = platform.schema("d-value", "AVRO", &record("R", &[("n", decimal)]).to_string()).await;
             platform.append("d", key.as_bytes(), &[&prefix[..], &[2, 125]].concat()).await;
         }
-        let cases = [("d WHERE key = 'a'", "12.50"), ("d WHERE key = 'b'", "would lose digits"), ("d b", "0.125")];
+        let cases = [("d WHERE key = 'a'", "12.5"), ("d WHERE key = 'b'", "0.125"), ("d b", "0.125")];
         platform.assert_outputs(&cases).await;
     });
 }
@@ -202,9 +198,9 @@ fn a_decimal_key_is_found_after_its_scale_was_reduced() {
             platform.append("d", &[&prefix[..], &[2, 125]].concat(), value.as_bytes()).await;
         }
         let cases = [
-            ("d WHERE key = STRUCT(id := 1.25)", "hundredths"),
-            ("d WHERE key = STRUCT(id := 12.5)", "tenths"),
-            ("d WHERE key = STRUCT(id := 1.26)", "were searched"),
+            (r#"d {"id":1.25}"#, "hundredths"),
+            (r#"d {"id":12.5}"#, "tenths"),
+            ("d WHERE key = STRUCT(id := 1.25)", "would lose digits"),
         ];
         platform.assert_outputs(&cases).await;
     });

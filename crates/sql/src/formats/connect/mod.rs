@@ -3,6 +3,7 @@
 //! * [`Language`] has the schemas that ksqlDB registers for columns.
 //! * `write` and `read` translate between values of SQL and Connect's data.
 
+mod defaults;
 mod language;
 mod read;
 mod reader;
@@ -12,6 +13,7 @@ mod write;
 
 use std::sync::Arc;
 
+use defaults::Defaults;
 pub(super) use language::Language;
 use ottla_connect_api::converters::projection::is_field_of;
 use ottla_connect_api::converters::{ProtobufCodec, Role, memory_bytes, parse_stored, projecting_converter};
@@ -22,7 +24,7 @@ use ottla_env::share::Kept;
 use ottla_env::task;
 use ottla_schemas::Schema as AnySchema;
 use ottla_streams::runtime::work_memory;
-pub(crate) use reader::{Access, MessageId, ReaderSchema};
+pub(crate) use reader::{MessageId, ReaderSchema};
 use registry::WatchedRegistry;
 pub(super) use schema::TypeReader;
 
@@ -45,6 +47,10 @@ pub(super) struct Connect {
     schema: Arc<Schema>,
     /// If set, rows are only read, and `schema` has their defaults.
     reader: Option<Arc<ReaderSchema>>,
+    /// For the values of a stream or table in Avro.
+    defaults: Option<Defaults>,
+    /// Whether `defaults` apply. The state of a stored query has the keys without them.
+    pub(super) has_defaults: bool,
     /// Counts a schema of the registry.
     _kept: Kept,
 }
@@ -64,7 +70,7 @@ impl Connect {
     ) -> Result<Self, FormatError> {
         let own = language.schema(layout)?;
         let refuse = |error: DataError| FormatError::Columns(error.message);
-        let mut kept = Kept::default();
+        let (mut kept, defaults) = (Kept::default(), Defaults::new(layout, registry.as_ref(), &layout.columns));
         let (codec, schema) = if layout.format.name() == FormatName::ProtobufNosr {
             let schema = Arc::new(own);
             (Codec::Plain(ProtobufCodec::new(&language.config(None), schema.clone()).map_err(refuse)?), schema)
@@ -86,6 +92,8 @@ impl Connect {
             is_unwrapped: layout.is_unwrapped(),
             schema,
             reader: None,
+            defaults,
+            has_defaults: layout.part == Part::Value,
             _kept: kept,
         })
     }
@@ -98,12 +106,14 @@ impl Connect {
         used: &[Field],
     ) -> Result<Self, FormatError> {
         Ok(Self {
+            defaults: Defaults::new(layout, Some(&registry), used),
             codec: converter(layout, language, None, registry, used)?,
             part: layout.part,
             columns: layout.columns.clone(),
             is_unwrapped: layout.is_unwrapped(),
             schema: Arc::new(schema::of_columns(used)),
             reader: None,
+            has_defaults: true,
             _kept: Kept::default(),
         })
     }
@@ -128,6 +138,8 @@ impl Connect {
             is_unwrapped: reader.is_unwrapped,
             schema: Arc::new(target),
             reader: Some(Arc::clone(reader)),
+            defaults: None,
+            has_defaults: true,
             _kept: Kept::default(),
         })
     }
@@ -175,9 +187,15 @@ impl Connect {
         let is_other = self.reader.as_ref().is_some_and(|reader| reader.observe_message(bytes, headers));
         let empty = is_other.then(|| schema::of_columns(&[]));
         let target = self.reader.as_ref().map(|_| empty.as_ref().unwrap_or(&*self.schema));
-        data.map_err(|error| error.message)
-            .and_then(|data| limit::of_row(|| self.row(&data, target)))
-            .map_err(|cause| FormatError::Deserialize(message(cause)))
+        let data = data.map_err(|error| FormatError::Deserialize(message(error.message)))?;
+        let mut row =
+            limit::of_row(|| self.row(&data, target)).map_err(|cause| FormatError::Deserialize(message(cause)))?;
+        if let Some((defaults, writer)) =
+            self.defaults.as_ref().filter(|_| self.has_defaults).zip(data.schema.as_deref())
+        {
+            defaults.fill(topic, &self.columns, writer, &mut row)?;
+        }
+        Ok(row)
     }
 
     fn row(&self, data: &Data, target: Option<&Schema>) -> Result<Vec<Value>, String> {

@@ -10,9 +10,10 @@ use ottla_connect_api::data::{
 };
 
 use super::is_field_of;
-use crate::formats::{Part, decimal};
+use crate::expression::decimal::numeric;
+use crate::formats::{Part, decimal, text};
 use crate::functions::limit;
-use crate::time::{iso_date, iso_timestamp};
+use crate::time::{checked_timestamp, iso_date, iso_timestamp};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -88,6 +89,18 @@ pub(super) fn value(
     });
     Ok(match (sql_type, &schema.kind, data) {
         (_, _, ConnectValue::Null) => Value::Null,
+        (_, _, ConnectValue::Int64(number @ ..0)) if is_unsigned(schema) => {
+            let digits = number.cast_unsigned().to_string();
+            let value = text::parse(sql_type, &digits).ok().flatten().filter(|_| *sql_type != SqlType::Bytes);
+            value.ok_or_else(|| format!("The number {digits} does not fit {sql_type}, at {}", path()))?
+        }
+        // A timestamp of Protobuf with more digits than milliseconds.
+        (_, Type::Int64, ConnectValue::String(text))
+            if !matches!(sql_type, SqlType::TimestampMicros | SqlType::TimestampTz) =>
+        {
+            let ms = iso_timestamp(text).ok_or_else(|| format!("Invalid date-time at {}", path()))?.0;
+            value(sql_type, schema, &ConnectValue::Int64(ms), part, target, path)?
+        }
         (SqlType::Boolean, _, ConnectValue::Boolean(value)) => Value::Boolean(*value),
         (SqlType::String, _, ConnectValue::String(text)) => Value::string(text),
         (SqlType::String, _, ConnectValue::Bytes(bytes)) if schema.logical().is_none() => {
@@ -100,31 +113,30 @@ pub(super) fn value(
         // Dates and times are numbers here.
         (SqlType::String, _, data) => Value::string(java_text(None, data)),
         (SqlType::Bytes, _, ConnectValue::Bytes(bytes)) => Value::Bytes(bytes.clone()),
-        (SqlType::Decimal { precision, scale }, _, ConnectValue::Bytes(bytes)) => {
-            let Some(Logical::Decimal { scale: own }) = schema.logical() else {
-                return Err(mismatch(sql_type, schema, path));
+        (SqlType::Decimal { .. } | SqlType::Numeric, _, data) if let Some(number) = exact_number(schema, data) => {
+            let number = match *sql_type {
+                SqlType::Decimal { precision, scale } => decimal::fit(&number, precision, scale),
+                _ => numeric(number).map_err(|error| error.0),
             };
-            let number = BigDecimal::new(BigInt::from_signed_bytes_be(bytes), own.into());
-            let number = decimal::fit(&number, *precision, *scale);
             let number = number.map_err(|cause| format!("{cause}, path: {}", path()))?;
             limit::made(Value::Decimal(number)).map_err(|error| error.0)?
         }
-        (SqlType::Decimal { scale: 0, .. }, _, ConnectValue::Int64(number))
-            if target.is_some() && is_unsigned(schema) =>
-        {
-            Value::Decimal(BigDecimal::from(number.cast_unsigned()))
-        }
-        (SqlType::Decimal { scale: 0, .. }, _, ConnectValue::Int64(number)) if target.is_some() => {
-            Value::Decimal(BigDecimal::from(*number))
-        }
-        (SqlType::Decimal { scale: 0, .. }, _, ConnectValue::Int32(number)) if target.is_some() => {
-            Value::Decimal(BigDecimal::from(*number))
-        }
-        (SqlType::Date, _, ConnectValue::String(text)) if target.is_some() => {
+        (SqlType::Date, _, ConnectValue::String(text)) => {
             Value::Date(iso_date(text).ok_or_else(|| format!("Invalid date at {}", path()))?)
         }
-        (SqlType::Timestamp, _, ConnectValue::String(text)) if target.is_some() => {
+        (SqlType::Timestamp, _, ConnectValue::String(text)) => {
             Value::Timestamp(iso_timestamp(text).ok_or_else(|| format!("Invalid date-time at {}", path()))?.0)
+        }
+        (SqlType::Numeric | SqlType::TimestampMicros | SqlType::TimestampTz, _, ConnectValue::String(text)) => {
+            // Protobuf writes a null as an empty string.
+            let value = if text.is_empty() { Ok(Some(Value::Null)) } else { text::parse(sql_type, text) };
+            let value = value.map_err(|cause| format!("{cause}, path: {}", path()))?;
+            value.ok_or_else(|| format!("Invalid date-time at {}", path()))?
+        }
+        (SqlType::TimestampMicros | SqlType::TimestampTz, _, ConnectValue::Int64(ms))
+            if time_unit(schema).is_none() =>
+        {
+            text::of_milliseconds(i128::from(*ms) * 1_000).map_err(|cause| format!("{cause}, path: {}", path()))?
         }
         // The shortest decimal form makes the float 19.99 equal to the literal 19.99.
         (SqlType::Double, _, ConnectValue::Float32(number)) if target.is_some() => {
@@ -154,7 +166,32 @@ pub(super) fn value(
         (SqlType::Struct(columns), Type::Struct(fields), ConnectValue::Struct(values)) => {
             Value::Struct(Arc::from(record(columns, fields, values, part, target, path)?))
         }
-        (sql_type, _, data) => integer(sql_type, schema, data, part).ok_or_else(|| mismatch(sql_type, schema, path))?,
+        (sql_type, _, data) => {
+            integer(sql_type, schema, data, part).ok_or_else(|| match (data, time_unit(schema)) {
+                (ConnectValue::Int64(number), Some(_)) => {
+                    format!("The time {number} does not fit {sql_type}, at {}", path())
+                }
+                _ => mismatch(sql_type, schema, path),
+            })?
+        }
+    })
+}
+
+/// The name of Debezium's struct of a scale and digits.
+pub(super) const VARIABLE_SCALE: &str = "io.debezium.data.VariableScaleDecimal";
+
+/// A decimal number or an integer.
+fn exact_number(schema: &Schema, data: &ConnectValue) -> Option<BigDecimal> {
+    let decimal = |digits: &[u8], scale: i32| BigDecimal::new(BigInt::from_signed_bytes_be(digits), scale.into());
+    Some(match (schema.logical(), data) {
+        (Some(Logical::Decimal { scale }), ConnectValue::Bytes(digits)) => decimal(digits, scale),
+        (None, ConnectValue::Int32(number)) => (*number).into(),
+        (None, ConnectValue::Int64(number)) => (*number).into(),
+        (None, ConnectValue::Struct(fields)) => match &fields[..] {
+            [ConnectValue::Int32(scale), ConnectValue::Bytes(digits)] => decimal(digits, *scale),
+            _ => return None,
+        },
+        _ => return None,
     })
 }
 
@@ -189,28 +226,39 @@ fn whole(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() < i64::MAX as f64).then_some(number as i64)
 }
 
-/// The SQL type of a logical date or time, and the number of its units in one unit of that type.
+/// The SQL type of a logical date or time, and the number of its units in a millisecond. A date counts days.
 pub(super) fn time_unit(schema: &Schema) -> Option<(SqlType, i64)> {
     Some(match schema.name.as_deref()? {
         DATE | "io.debezium.time.Date" => (SqlType::Date, 1),
         TIME => (SqlType::Time, 1),
         "time-micros" | "io.debezium.time.MicroTime" => (SqlType::Time, 1_000),
         "io.debezium.time.NanoTime" => (SqlType::Time, 1_000_000),
-        TIMESTAMP | "local-timestamp-millis" | "io.debezium.time.Timestamp" => (SqlType::Timestamp, 1),
-        "timestamp-micros" | "local-timestamp-micros" | "io.debezium.time.MicroTimestamp" => {
-            (SqlType::Timestamp, 1_000)
-        }
-        "timestamp-nanos" | "local-timestamp-nanos" | "io.debezium.time.NanoTimestamp" => {
-            (SqlType::Timestamp, 1_000_000)
-        }
+        TIMESTAMP => (SqlType::TimestampTz, 1),
+        "timestamp-micros" => (SqlType::TimestampTz, 1_000),
+        "timestamp-nanos" => (SqlType::TimestampTz, 1_000_000),
+        "local-timestamp-millis" | "io.debezium.time.Timestamp" => (SqlType::TimestampMicros, 1),
+        "local-timestamp-micros" | "io.debezium.time.MicroTimestamp" => (SqlType::TimestampMicros, 1_000),
+        "local-timestamp-nanos" | "io.debezium.time.NanoTimestamp" => (SqlType::TimestampMicros, 1_000_000),
         _ => return None,
     })
 }
 
 /// A date or a time in the unit of its column. A number without a logical type already has that unit.
 fn temporal(sql_type: &SqlType, schema: &Schema, number: i64, part: Part) -> Option<Value> {
-    // Truncation would merge distinct keys.
-    let divided = |units: i64| (part == Part::Value || number % units == 0).then(|| number.div_euclid(units));
+    // Only the timestamps in values may lose digits: it would merge distinct keys.
+    let may_round = part == Part::Value && sql_type.is_timestamp();
+    if matches!(sql_type, SqlType::TimestampMicros | SqlType::TimestampTz) {
+        let micros = match time_unit(schema) {
+            Some((SqlType::Date, _)) => number.checked_mul(DAY_MS * 1_000),
+            Some((_, 1_000_000)) => number
+                .checked_add(500)
+                .filter(|_| may_round || number % 1_000 == 0)
+                .map(|nanos| nanos.div_euclid(1_000)),
+            unit => number.checked_mul(1_000 / unit.map_or(1, |(_, units)| units)),
+        };
+        return checked_timestamp(micros).ok();
+    }
+    let divided = |units: i64| (may_round || number % units == 0).then(|| number.div_euclid(units));
     let millis = match time_unit(schema) {
         Some((SqlType::Date, _)) => Some(number.checked_mul(DAY_MS)?),
         Some((_, units)) => Some(divided(units)?),

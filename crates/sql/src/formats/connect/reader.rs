@@ -14,7 +14,7 @@ use ottla_schemas::protobuf::read_message_indexes;
 use parking_lot::Mutex;
 use serde_json::Value as Json;
 
-use super::schema::of_type;
+use super::schema::{LOCAL_TIMESTAMP, NUMERIC, ZONED_TIMESTAMP, of_type};
 use super::{Language, parse, read, write};
 use crate::formats::{Format, FormatError, FormatName, Part};
 use crate::types::{Field, SqlType};
@@ -37,8 +37,6 @@ const OTHER_MESSAGES: &str =
     "Some records appear to have another Protobuf message type. Their fields were matched by name";
 const OTHER_UNITS: &str =
     "A field has another time unit in some records than in the latest schema, and was not converted";
-const NEGATIVE: &str =
-    "A key lookup shows unsigned integers from 2^63 on as negative. Add ORDER BY ROWOFFSET to read them exactly";
 
 /// The schema of a key or value, and the position of its message type if the schema is Protobuf.
 #[derive(Debug, Clone)]
@@ -69,24 +67,14 @@ impl MessageId {
     }
 }
 
-/// How a query reads a topic.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Access<'a> {
-    /// A key lookup, whose columns have the types of ksqlDB.
-    Lookup,
-    /// A scan, with the message type of a sampled record.
-    Scan(Option<&'a MessageId>),
-}
-
 /// Provides defaults for the fields that older records lack, and collects the fields that only they have.
 #[derive(Debug)]
 pub(crate) struct ReaderSchema {
-    schema: Schema,
+    pub(super) schema: Schema,
     /// Whether the values are not records. `schema` then has their type as its only field.
     pub(crate) is_unwrapped: bool,
     /// The name and the indexes of the message type, if a Protobuf file has several.
     pub(crate) message: Option<(String, Vec<i32>)>,
-    is_lookup: bool,
     is_json: bool,
     writers: Mutex<Vec<Weak<Schema>>>,
     omitted: Mutex<BTreeSet<String>>,
@@ -101,7 +89,7 @@ impl ReaderSchema {
             false => schema,
         };
         let (writers, omitted, notes) = Default::default();
-        Self { schema, is_unwrapped, message: None, is_lookup: false, is_json: false, writers, omitted, notes }
+        Self { schema, is_unwrapped, message: None, is_json: false, writers, omitted, notes }
     }
 
     /// `None` if the format has no schemas. The caller may block.
@@ -109,17 +97,17 @@ impl ReaderSchema {
         topic: &str,
         format: FormatName,
         stored: StoredSchema,
-        access: Access<'_>,
+        sampled: Option<&MessageId>,
         registry: &dyn SchemaStore,
     ) -> Result<Option<Arc<Self>>, FormatError> {
-        let (is_json, is_lookup) = (format == FormatName::JsonSr, matches!(access, Access::Lookup));
+        let is_json = format == FormatName::JsonSr;
         let format = Format::from(format);
         let Some(language) = Language::of(&format) else { return Ok(None) };
         let registered = parse(stored.clone())?;
         let mut message = None;
         if let AnySchema::Protobuf(file) = &registered {
             message = file.message_name(&[1]).and(file.message_name(&[0])).map(|first| (first, vec![0]));
-            if let Access::Scan(Some(sampled)) = access
+            if let Some(sampled) = sampled
                 && (message.is_some() || sampled.1 != [0])
                 && let Some(name) = sampled.name(topic, registry)?.filter(|name| file.message_indexes(name).is_some())
             {
@@ -134,24 +122,12 @@ impl ReaderSchema {
                 (document(&stored.1), stored.2.into_iter().map(|import| (import.name, document(&import.text))));
             note_formats(&imports.collect(), vec![(&root, &root)], &mut schema);
         }
-        Ok(Some(Arc::new(Self { message, is_lookup, is_json, ..Self::of(schema) })))
+        Ok(Some(Arc::new(Self { message, is_json, ..Self::of(schema) })))
     }
 
-    /// Gives a temporal type to the dates and times that ksqlDB infers as integers or strings, and widens unsigned
-    /// 64-bit integers.
+    /// Gives columns with ksqlDB's types those of standard SQL, which hold every value of their fields.
     pub(crate) fn with_times(&self, columns: &[Field]) -> Vec<Field> {
-        with_times(columns, &self.schema, &mut Vec::new())
-    }
-
-    /// The warning for columns whose fields are more precise than SQL's types.
-    pub(crate) fn truncation_warning(&self, used: &[Field]) -> Option<Diagnostic> {
-        let mut names = Vec::new();
-        with_times(used, &self.schema, &mut names);
-        (!names.is_empty()).then(|| {
-            let names = names.join(", ");
-            Diagnostic::warning("time_truncated", &names, format!("The times in {names} are truncated to milliseconds"))
-                .with_remedy("CREATE STREAM reads them exactly")
-        })
+        with_times(columns, &self.schema)
     }
 
     /// The Connect schema of the used columns, with their defaults.
@@ -179,16 +155,13 @@ impl ReaderSchema {
     /// Collects what the row of a record does not show.
     pub(super) fn observe_record(&self, writer: &Arc<Schema>, value: &ConnectValue) {
         self.observe(writer);
-        if self.is_json || self.is_lookup {
+        if self.is_json {
             self.observe_value(writer, value, &String::new);
         }
     }
 
     fn observe_value(&self, schema: &Schema, value: &ConnectValue, path: &dyn Fn() -> String) {
         match (&schema.kind, value) {
-            (_, ConnectValue::Int64(..0)) if read::is_unsigned(schema) => {
-                self.notes.report("unsigned_as_negative", "", |first| first.with_message(NEGATIVE));
-            }
             (Type::Array(inner), ConnectValue::Array(all)) => {
                 all.iter().for_each(|value| self.observe_value(inner, value, path))
             }
@@ -225,8 +198,8 @@ impl ReaderSchema {
                 })
             }
             _ => match (read::time_unit(writer), read::time_unit(latest)) {
-                (Some(own), Some(other)) => self.is_lookup && latest.logical().is_none() && own != other,
-                (None, Some((_, units))) => !self.is_lookup && units > 1,
+                (Some(_), Some(_)) => false,
+                (None, Some((_, units))) => units > 1,
                 (own, None) => own.is_some(),
             },
         }
@@ -305,38 +278,36 @@ fn by_column(schema: &Schema) -> HashMap<String, &Schema> {
     schema.fields().iter().map(|field| (field.name.to_uppercase(), &*field.schema)).collect()
 }
 
-fn with_times(columns: &[Field], schema: &Schema, truncated: &mut Vec<String>) -> Vec<Field> {
+fn with_times(columns: &[Field], schema: &Schema) -> Vec<Field> {
     let (fields, mut columns) = (by_column(schema), columns.to_vec());
     for column in &mut columns {
         if let Some(schema) = fields.get(&column.name) {
-            column.sql_type = time_type(&column.name, &column.sql_type, schema, truncated);
+            column.sql_type = time_type(&column.sql_type, schema);
         }
     }
     columns
 }
 
-fn time_type(name: &str, sql_type: &SqlType, schema: &Schema, truncated: &mut Vec<String>) -> SqlType {
+fn time_type(sql_type: &SqlType, schema: &Schema) -> SqlType {
     match (sql_type, &schema.kind, read::time_unit(schema)) {
-        (SqlType::Array(element), Type::Array(items), _) => SqlType::array(time_type(name, element, items, truncated)),
+        (SqlType::Array(element), Type::Array(items), _) => SqlType::array(time_type(element, items)),
         (SqlType::Map(key, value), Type::Map(_, values), _) => {
-            SqlType::map(SqlType::clone(key), time_type(name, value, values, truncated))
+            SqlType::map(SqlType::clone(key), time_type(value, values))
         }
-        (SqlType::Struct(fields), ..) => SqlType::Struct(with_times(fields, schema, truncated).into()),
-        (_, Type::String, _) => match schema.parameters.get(FORMAT).map(String::as_str) {
+        (SqlType::Decimal { .. }, ..) => SqlType::Numeric,
+        _ if schema.name.as_deref() == Some(read::VARIABLE_SCALE) => SqlType::Numeric,
+        (SqlType::Struct(fields), ..) => SqlType::Struct(with_times(fields, schema).into()),
+        (_, Type::String, _) => match schema.parameters.get(FORMAT).or(schema.name.as_ref()).map(String::as_str) {
             Some("date") => SqlType::Date,
-            Some("date-time") => {
-                truncated.push(name.to_owned());
-                SqlType::Timestamp
-            }
+            Some("date-time" | ZONED_TIMESTAMP) => SqlType::TimestampTz,
+            Some(LOCAL_TIMESTAMP) => SqlType::TimestampMicros,
+            Some(NUMERIC) => SqlType::Numeric,
             _ => sql_type.clone(),
         },
-        (SqlType::Bigint, ..) if read::is_unsigned(schema) => SqlType::Decimal { precision: 20, scale: 0 },
+        (SqlType::Bigint, ..) if read::is_unsigned(schema) => SqlType::Numeric,
         // Debezium's times can be durations of more than a day.
         (_, _, Some((SqlType::Time, _))) if schema.name.as_deref() != Some("time-micros") => sql_type.clone(),
-        (_, Type::Int32 | Type::Int64, Some((temporal, units))) => {
-            truncated.extend((units > 1).then(|| name.to_owned()));
-            temporal
-        }
+        (_, Type::Int32 | Type::Int64, Some((temporal, _))) => temporal,
         _ => sql_type.clone(),
     }
 }
@@ -371,6 +342,9 @@ fn target(sql_type: &SqlType, reader: &Schema) -> Schema {
         }
         (SqlType::Struct(columns), Type::Struct(fields)) => {
             struct_target(columns, reader, columns.len() == fields.len())
+        }
+        (SqlType::Numeric, Type::Struct(_)) => {
+            of_type(&SqlType::structure([("SCALE", SqlType::Integer), ("VALUE", SqlType::Bytes)]))
         }
         (_, Type::String) => Schema::new(Type::String),
         _ => of_type(sql_type),

@@ -12,6 +12,12 @@ const PRECISION: &str = "connect.decimal.precision";
 /// The digits of a decimal number without the parameter.
 const DEFAULT_PRECISION: u32 = 64;
 
+/// The names of the strings for the types of standard SQL. Connect's decimals have a fixed scale, and its timestamps
+/// only milliseconds.
+pub(super) const NUMERIC: &str = "ottla.Numeric";
+pub(super) const LOCAL_TIMESTAMP: &str = "io.debezium.time.IsoTimestamp";
+pub(super) const ZONED_TIMESTAMP: &str = "io.debezium.time.ZonedTimestamp";
+
 /// The schema of a type. Null is always a value.
 pub(super) fn of_type(sql_type: &SqlType) -> Schema {
     let schema = match sql_type {
@@ -29,6 +35,9 @@ pub(super) fn of_type(sql_type: &SqlType) -> Schema {
         SqlType::Time => Logical::Time.schema(),
         SqlType::Date => Logical::Date.schema(),
         SqlType::Timestamp => Logical::Timestamp.schema(),
+        SqlType::Numeric => Schema::new(Type::String).named(NUMERIC),
+        SqlType::TimestampMicros => Schema::new(Type::String).named(LOCAL_TIMESTAMP),
+        SqlType::TimestampTz => Schema::new(Type::String).named(ZONED_TIMESTAMP),
         SqlType::Array(element) => Schema::new(Type::Array(of_type(element).into())),
         SqlType::Map(key, value) => Schema::new(Type::Map(of_type(key).into(), of_type(value).into())),
         SqlType::Struct(fields) => of_columns(fields),

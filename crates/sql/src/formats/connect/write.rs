@@ -7,6 +7,7 @@ use ottla_connect_api::data::{Field as ConnectField, Logical, Schema, Type, Valu
 
 use super::is_field_of;
 use crate::formats::decimal;
+use crate::time::format_micros;
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -54,6 +55,14 @@ pub(super) fn value(sql_type: &SqlType, schema: &Schema, value: &Value) -> Resul
         // Stored statements have STRUCT<> for a JSON dictionary.
         (SqlType::Struct(fields), Type::Map(..), _) if fields.is_empty() => ConnectValue::Map(Vec::new()),
         (_, Type::String, Value::String(text)) => ConnectValue::String(text.as_ref().to_owned()),
+        // Debezium ends a timestamp without a time zone with `Z`, too.
+        (_, Type::String, Value::Micros(micros)) => ConnectValue::String(format_micros(*micros) + "Z"),
+        (SqlType::Numeric, Type::String, Value::Decimal(number)) => ConnectValue::String(number.to_plain_string()),
+        (_, Type::Int64, Value::Micros(micros))
+            if micros % 1_000 == 0 && schema.logical() == Some(Logical::Timestamp) =>
+        {
+            ConnectValue::Int64(micros / 1_000)
+        }
         (_, Type::Bytes, Value::Bytes(bytes)) => ConnectValue::Bytes(bytes.clone()),
         (SqlType::Decimal { precision, .. }, Type::Bytes, Value::Decimal(number)) => match schema.logical() {
             Some(Logical::Decimal { scale }) => ConnectValue::Bytes(unscaled(number, *precision, scale)?.into()),

@@ -56,6 +56,11 @@ impl JsonColumns {
         Self { locator: Locator::new(object.fields().len()), types: Types::Inferred(object) }
     }
 
+    /// Whether a value is the JSON text `null`, which deletes a row of a table.
+    pub(crate) fn is_null(bytes: &[u8]) -> bool {
+        bytes.trim_ascii() == b"null"
+    }
+
     /// Validates a record and locates its columns. Returns the text for [`Self::read`].
     pub(crate) fn open<'t>(&mut self, bytes: &'t [u8]) -> Result<&'t str, ReadError> {
         work_memory::reserve_for(bytes.len().saturating_mul(size_of::<Value>() / 2));
@@ -110,5 +115,11 @@ fn mismatch(object: &InferredObject, index: usize, json: &str) -> ReadError {
         return ReadError::Invalid(cause);
     }
     let Field { name, sql_type } = object.fields().swap_remove(index);
+    if object.refuses(index) {
+        return ReadError::Mismatch(format!(
+            "The field `{name}` has both numbers, such as {json:.100}, and other values. To read it as text, write \
+             VALUE->>'field', or declare it as STRING"
+        ));
+    }
     ReadError::Mismatch(format!("The value {json:.100} does not fit the column `{name}` {sql_type}"))
 }

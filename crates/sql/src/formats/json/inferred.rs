@@ -2,6 +2,7 @@
 
 use hashbrown::HashMap;
 use ottla_env::diagnostic::Diagnostic;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::compact::compact;
@@ -9,9 +10,9 @@ use super::locate::Target;
 use super::read::{Elements, Members, parts, unquoted};
 use super::spellings::FieldSpellings;
 use crate::catalog::schema::is_system_column;
-use crate::formats::decimal;
+use crate::formats::{decimal, text};
 use crate::functions::limit;
-use crate::time::{iso_date, iso_timestamp};
+use crate::time::{checked_timestamp, iso_date, iso_micros, iso_timestamp};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -20,39 +21,47 @@ pub(super) const MAX_FIELDS: usize = 2_000;
 const MAX_NESTED_FIELDS: usize = 10_000;
 pub(super) const MAX_NAME_BYTES: usize = 1_000;
 const MAX_DEPTH: usize = 16;
-/// Numbers with a larger scale are treated as floating point, unless they have more digits than a `DOUBLE` prints.
+/// In plan version 1, numbers with a larger scale are treated as floating point, unless they have more digits
+/// than a `DOUBLE` prints.
 const MAX_FIXED_SCALE: u32 = 9;
 const DOUBLE_DIGITS: u32 = 17;
 const MIN_PRECISION: u32 = 38;
 const MAX_PRECISION: u32 = 1_000;
 
-/// The maximum digits of the sampled numbers.
+/// What the sampled numbers are like. Only the views of plan version 1 have counts of digits.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 struct Digits {
     whole: u32,
     scale: u32,
     significant: u32,
     has_exponent: bool,
     exceeds_bigint: bool,
+    /// False in the views of plan version 1, which keep the types of ksqlDB.
+    is_standard: bool,
+    /// Whether a value is `"NaN"` or an infinity.
+    has_nan: bool,
+}
+
+/// Whether a string is a number, and if so, whether it is finite. `"007"` is none.
+fn quoted_number(text: &str) -> Option<bool> {
+    match text {
+        "NaN" | "Infinity" | "-Infinity" => Some(false),
+        _ => (text.starts_with(|first| matches!(first, '-' | '0'..='9')) && parts::<IgnoredAny>(text).is_ok())
+            .then_some(true),
+    }
 }
 
 impl Digits {
-    fn observe(&mut self, json: &str) {
-        let digits = json.trim_start_matches('-');
-        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-        let significant = digits.trim_matches(['0', '.']).bytes().filter(u8::is_ascii_digit).count();
-        self.whole = self.whole.max(whole.len() as u32);
-        self.scale = self.scale.max(fraction.len() as u32);
-        self.significant = self.significant.max(significant as u32);
-        self.has_exponent |= json.contains(['e', 'E']);
-        self.exceeds_bigint |= json.parse::<i64>().is_err();
-    }
-
     #[inline]
     fn sql_type(&self) -> SqlType {
         let precision = self.whole.saturating_add(self.scale).max(MIN_PRECISION);
-        if !self.exceeds_bigint {
+        if self.has_nan {
+            SqlType::Double
+        } else if !self.exceeds_bigint {
             SqlType::Bigint
+        } else if self.is_standard {
+            SqlType::Numeric
         } else if self.has_exponent
             || precision > MAX_PRECISION
             || (self.scale > MAX_FIXED_SCALE && self.significant <= DOUBLE_DIGITS)
@@ -66,12 +75,19 @@ impl Digits {
 
 /// What the sampled strings contain.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 struct Text {
     has_dates: bool,
     has_timestamps: bool,
-    /// Whether a timestamp is more precise than a millisecond.
+    /// Whether a view of plan version 1 truncates timestamps to milliseconds.
     is_truncated: bool,
     has_others: bool,
+    /// As in [`Digits`].
+    is_standard: bool,
+    has_offsets: bool,
+    /// Whether a string is not a number.
+    has_words: bool,
+    has_nan: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -85,6 +101,8 @@ enum Kind {
     Object(InferredObject),
     /// Values of different types, which are read as text.
     Mixed,
+    /// Numbers and other values. Only `*` reads them as text, because the order of text is not that of the numbers.
+    Conflicting,
 }
 
 impl Kind {
@@ -95,23 +113,32 @@ impl Kind {
             *self = match first {
                 b'n' => return,
                 b't' | b'f' => Self::Boolean,
-                b'"' => Self::Text(Text::default()),
+                b'"' => Self::Text(Text { is_standard: true, ..Text::default() }),
                 b'[' => Self::Array(Box::new(Self::Unknown)),
                 b'{' => Self::Object(InferredObject::default()),
-                _ => Self::Number(Digits::default()),
+                _ => Self::Number(Digits { is_standard: true, ..Digits::default() }),
             };
         }
         match (&mut *self, first) {
             (_, b'n') | (Self::Boolean, b't' | b'f') => {}
-            (Self::Number(digits), b'-' | b'0'..=b'9') => digits.observe(json),
+            (Self::Number(digits), b'-' | b'0'..=b'9') => digits.exceeds_bigint |= json.parse::<i64>().is_err(),
+            (Self::Number(digits), b'"') if let Some(is_finite) = quoted_number(json.trim_matches('"')) => {
+                digits.exceeds_bigint = true;
+                digits.has_nan |= !is_finite;
+            }
+            (&mut Self::Text(Text { has_words: false, has_nan, .. }), b'-' | b'0'..=b'9') => {
+                *self = Self::Number(Digits { exceeds_bigint: true, is_standard: true, has_nan, ..Digits::default() });
+            }
             (Self::Text(kind), b'"') => {
                 let text = unquoted(json).unwrap_or_default();
-                match iso_timestamp(&text) {
+                kind.has_words = kind.has_words || quoted_number(&text).is_none();
+                kind.has_nan |= !kind.has_words && quoted_number(&text) == Some(false);
+                match iso_micros(&text) {
                     None => kind.has_others = true,
-                    Some((_, is_exact)) => {
+                    Some((_, offset)) => {
                         kind.has_dates = true;
                         kind.has_timestamps |= iso_date(&text).is_none();
-                        kind.is_truncated |= !is_exact;
+                        kind.has_offsets |= offset.is_some();
                     }
                 }
             }
@@ -125,6 +152,7 @@ impl Kind {
                     *self = Self::Mixed;
                 }
             }
+            (Self::Number(_) | Self::Conflicting, _) | (_, b'-' | b'0'..=b'9') => *self = Self::Conflicting,
             _ => *self = Self::Mixed,
         }
     }
@@ -133,7 +161,11 @@ impl Kind {
         match self {
             Self::Boolean => SqlType::Boolean,
             Self::Number(digits) => digits.sql_type(),
-            Self::Unknown | Self::Text(Text { has_others: true, .. }) | Self::Mixed => SqlType::String,
+            Self::Unknown | Self::Text(Text { has_others: true, .. }) | Self::Mixed | Self::Conflicting => {
+                SqlType::String
+            }
+            Self::Text(Text { has_offsets: true, .. }) => SqlType::TimestampTz,
+            Self::Text(Text { has_timestamps: true, is_standard: true, .. }) => SqlType::TimestampMicros,
             Self::Text(Text { has_timestamps: true, .. }) => SqlType::Timestamp,
             Self::Text(_) => SqlType::Date,
             Self::Array(element) => SqlType::array(element.sql_type()),
@@ -141,18 +173,10 @@ impl Kind {
         }
     }
 
-    fn warnings(&self, name: &str, warnings: &mut Vec<Diagnostic>) {
+    fn warnings(&self, warnings: &mut Vec<Diagnostic>) {
         match self {
-            Self::Array(element) => element.warnings(name, warnings),
+            Self::Array(element) => element.warnings(warnings),
             Self::Object(object) => object.warnings(warnings),
-            Self::Mixed | Self::Text(Text { has_others: true, has_dates: true, .. }) => {
-                let message = format!("The field {name} has values of different types, which are compared as text");
-                warnings.push(Diagnostic::warning("mixed_types", name, message));
-            }
-            Self::Text(Text { is_truncated: true, .. }) => {
-                let message = format!("The timestamps in the field {name} are truncated to milliseconds");
-                warnings.push(Diagnostic::warning("time_truncated", name, message));
-            }
             _ => {}
         }
     }
@@ -168,17 +192,26 @@ impl Kind {
                     let value = Value::Decimal(decimal::parse(json, precision, scale).ok()?);
                     if precision > MIN_PRECISION { limit::made(value).ok() } else { Some(value) }
                 }
+                SqlType::Numeric => limit::made(Value::Decimal(decimal::numeric(json).ok()?)).ok(),
                 _ => json.parse().ok().map(Value::Double),
             },
-            (Self::Text(Text { has_others: true, .. }) | Self::Unknown | Self::Mixed, b'"') => {
+            (Self::Number(digits @ Digits { is_standard: true, .. }), b'"') => {
+                let text = json.trim_matches('"');
+                quoted_number(text).and_then(|_| text::parse(&digits.sql_type(), text).ok()?)
+            }
+            (Self::Text(Text { has_others: true, .. }) | Self::Unknown | Self::Mixed | Self::Conflicting, b'"') => {
                 unquoted(json).ok().map(Value::string)
+            }
+            (Self::Text(Text { has_timestamps: true, is_standard: true, .. }), b'"') => {
+                let (local, offset) = iso_micros(&unquoted(json).ok()?)?;
+                checked_timestamp(Some(local - offset.unwrap_or(0))).ok()
             }
             (Self::Text(Text { has_timestamps: true, is_truncated, .. }), b'"') => {
                 let (ms, is_exact) = iso_timestamp(&unquoted(json).ok()?)?;
                 (is_exact || *is_truncated).then_some(Value::Timestamp(ms))
             }
             (Self::Text(_), b'"') => iso_date(&unquoted(json).ok()?).map(Value::Date),
-            (Self::Mixed, _) => Some(Value::string(compact(json))),
+            (Self::Mixed | Self::Conflicting, _) => Some(Value::string(compact(json))),
             (Self::Array(kind), b'[') => {
                 let elements = parts::<Elements<'_>>(json).ok()?.0;
                 elements.iter().map(|element| kind.read(element.get())).collect::<Option<_>>().map(Value::Array)
@@ -220,6 +253,8 @@ pub(crate) struct InferredObject {
     ignores_new: bool,
     /// Whether new fields do not matter even where the query uses a whole object.
     is_fixed: bool,
+    /// Whether the query names its fields, and can therefore depend on their types.
+    needs_types: bool,
 }
 
 impl From<Vec<(String, Kind)>> for InferredObject {
@@ -314,7 +349,7 @@ impl InferredObject {
 
     /// Reads only `used`: some of the columns with some of their fields. With `is_whole`, a new field is an error.
     pub(crate) fn restrict(&mut self, used: &[Field], is_whole: bool) {
-        self.ignores_new = !is_whole || self.is_fixed;
+        (self.ignores_new, self.needs_types) = (!is_whole || self.is_fixed, !is_whole);
         for (field, member) in self.fields().into_iter().zip(&mut self.members) {
             let used = used.iter().find(|used| used.name == field.name).map(|used| &used.sql_type);
             member.is_used = used.is_some();
@@ -327,7 +362,7 @@ impl InferredObject {
     /// Adds a warning for each used field whose values may not be read as the user expects.
     pub(crate) fn warnings(&self, warnings: &mut Vec<Diagnostic>) {
         for Member { name, upper, kind, .. } in self.members.iter().filter(|member| member.is_used) {
-            kind.warnings(name, warnings);
+            kind.warnings(warnings);
             if let Some(twin) = self.members.iter().find(|other| other.upper == *upper && !other.is_used) {
                 let message = format!("The query reads the field `{name}`, but not `{}`", twin.name);
                 warnings.push(Diagnostic::warning("ambiguous_name", name, message));
@@ -353,7 +388,16 @@ impl InferredObject {
     /// Reads the value of a column; `None` if it does not have the inferred type.
     #[inline]
     pub(super) fn read(&self, index: usize, json: &str) -> Option<Value> {
+        if self.refuses(index) && json.starts_with(|first| matches!(first, '-' | '0'..='9')) {
+            return None;
+        }
         self.members.get(index)?.kind.read(json)
+    }
+
+    /// Whether the numbers in a column are errors, because it also has other values.
+    #[inline]
+    pub(super) fn refuses(&self, index: usize) -> bool {
+        self.needs_types && self.members.get(index).is_some_and(|member| matches!(member.kind, Kind::Conflicting))
     }
 }
 
@@ -372,11 +416,8 @@ mod tests {
     fn a_type_holds_all_sampled_values() {
         for (values, expected) in [
             (["1", "null"], "BIGINT"),
-            (["1", "-0.25"], "DECIMAL(38, 2)"),
-            (["1", "18446744073709551615"], "DECIMAL(38, 0)"),
-            (["1", "1.000000000000000001"], "DECIMAL(38, 18)"),
-            (["1", "0.30000000000000004"], "DOUBLE"),
-            (["1", "\"1\""], "STRING"),
+            (["1", "-0.25"], "NUMERIC"),
+            (["1", "true"], "STRING"),
             (["\"2026-12-01 10:00\"", "\"2026-12-01\""], "TIMESTAMP"),
             (["[]", "[{\"b\":true}]"], "ARRAY<STRUCT<`B` BOOLEAN>>"),
         ] {

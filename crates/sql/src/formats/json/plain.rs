@@ -59,7 +59,9 @@ fn value<'t>(shape: &Shape, text: &'t str) -> Read<'t, Value> {
     match (&shape.kind, &shape.sql_type) {
         (Kind::Struct(fields), _) => object(fields, text).map(|(values, rest)| (Value::Struct(values.into()), rest)),
         (Kind::Scalar, SqlType::String) => string(text),
-        (Kind::Scalar, SqlType::Integer) => integer(text).map(|(number, rest)| (Value::Integer(number as i32), rest)),
+        (Kind::Scalar, SqlType::Integer) => {
+            integer(text).and_then(|(number, rest)| Some((Value::Integer(number.try_into().ok()?), rest)))
+        }
         (Kind::Scalar, SqlType::Bigint) => integer(text).map(|(number, rest)| (Value::Bigint(number), rest)),
         (Kind::Scalar, SqlType::Timestamp) => integer(text).map(|(number, rest)| (Value::Timestamp(number), rest)),
         (Kind::Scalar, SqlType::Double) => double(text),
@@ -102,7 +104,7 @@ fn double(text: &str) -> Read<'_, Value> {
         None => rest,
         Some(exponent) => after_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent))?,
     };
-    let number = text.get(..text.len() - rest.len())?.parse().ok()?;
+    let number = text.get(..text.len() - rest.len())?.parse().ok().filter(|number: &f64| number.is_finite())?;
     Some((Value::Double(number), rest))
 }
 

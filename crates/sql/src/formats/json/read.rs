@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use super::compact::compact;
 use super::plain;
 use super::shape::{Fields, Found, Kind, Shape};
-use crate::formats::text;
+use crate::formats::{decimal, text};
 use crate::functions::limit;
 use crate::types::SqlType;
 use crate::value::Value;
@@ -234,40 +234,28 @@ fn scalar(sql_type: &SqlType, json: &str) -> Result<Value, String> {
     }
 }
 
-/// A number. As in Java, an integer of a longer one has its lowest bits, and no fraction.
+/// A number, which the type must hold.
 fn number(sql_type: &SqlType, json: &str) -> Result<Value, String> {
+    let unfit = || format!("The number {json:.100} does not fit {sql_type}");
+    let whole = || {
+        // Like the text of a timestamp, a number is truncated to the milliseconds of ksqlDB.
+        let long = || decimal::scaled(json, 0).filter(|(_, is_exact)| *is_exact || *sql_type == SqlType::Timestamp);
+        json.parse::<i64>().ok().or_else(|| long()?.0.try_into().ok()).ok_or_else(unfit)
+    };
     Ok(match sql_type {
-        SqlType::Double => Value::Double(json.parse().map_err(|_| inconvertible(sql_type, json))?),
-        SqlType::Decimal { .. } => text::parse(sql_type, json)?.unwrap_or(Value::Null),
-        SqlType::Integer => Value::Integer(whole(json)? as i32),
-        SqlType::Time => text::time(whole(json)?)?,
-        SqlType::Date => text::date(whole(json)?)?,
-        SqlType::Timestamp => Value::Timestamp(whole(json)?),
-        _ => Value::Bigint(whole(json)?),
+        SqlType::Double => {
+            Value::Double(json.parse().ok().filter(|number: &f64| number.is_finite()).ok_or_else(unfit)?)
+        }
+        SqlType::Integer => Value::Integer(whole()?.try_into().map_err(|_| unfit())?),
+        SqlType::Bigint => Value::Bigint(whole()?),
+        SqlType::Time => text::time(whole()?)?,
+        SqlType::Date => text::date(whole()?)?,
+        SqlType::Timestamp => Value::Timestamp(whole()?),
+        SqlType::TimestampMicros | SqlType::TimestampTz if let Ok(ms) = json.parse::<i64>() => {
+            text::of_milliseconds(i128::from(ms) * 1_000)?
+        }
+        _ => text::parse(sql_type, json)?.ok_or_else(unfit)?,
     })
-}
-
-/// The 64 lowest bits of a number's whole part.
-fn whole(json: &str) -> Result<i64, String> {
-    if let Ok(number) = json.parse() {
-        return Ok(number);
-    }
-    let too_long = || "The number has too many digits".to_owned();
-    let (digits, exponent) = json.split_once(['e', 'E']).unwrap_or((json, "0"));
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let exponent: i64 = exponent.parse().map_err(|_| too_long())?;
-    let magnitude = whole.trim_start_matches('-');
-    let count = i64::try_from(magnitude.len()).unwrap_or(i64::MAX).saturating_add(exponent);
-    // From 64 zeros on, all bits that count are zero.
-    let last = i64::try_from(magnitude.len() + fraction.len()).unwrap_or(i64::MAX).saturating_add(64);
-    if count > last {
-        return Ok(0);
-    }
-    let digits = magnitude.bytes().chain(fraction.bytes()).chain(std::iter::repeat(b'0'));
-    let digits = digits.take(usize::try_from(count).unwrap_or_default());
-    let bits =
-        digits.fold(0_u64, |bits, digit| bits.wrapping_mul(10).wrapping_add(u64::from(digit.wrapping_sub(b'0'))));
-    Ok(if json.starts_with('-') { bits.wrapping_neg() } else { bits }.cast_signed())
 }
 
 /// The text of any value. Objects stay JSON, and arrays become lists of texts.

@@ -26,15 +26,10 @@ const DECIMAL: SqlType = SqlType::Decimal { precision: 30, scale: 10 };
 #[test]
 fn numbers_strings_and_booleans_are_coerced_as_in_ksqldb() {
     let cases = [
-        (SqlType::Integer, "1.9", "1"),
         (SqlType::Integer, "\"-12\"", "-12"),
-        (SqlType::Integer, "4294967297", "1"),
         (SqlType::Integer, "1e2", "100"),
+        (SqlType::Integer, "7.0", "7"),
         (SqlType::Bigint, "-9223372036854775808", "-9223372036854775808"),
-        (SqlType::Bigint, "18446744073709551617", "1"),
-        (SqlType::Bigint, "12345678901234567.8", "12345678901234567"),
-        (SqlType::Bigint, "1e999999999", "0"),
-        (SqlType::Bigint, "1e-999999999", "0"),
         (SqlType::Double, "\"1.5\"", "1.5"),
         (SqlType::Double, "10000000", "1.0E7"),
         (SqlType::Double, "\"NaN\"", "\"NaN\""),
@@ -56,6 +51,10 @@ fn numbers_strings_and_booleans_are_coerced_as_in_ksqldb() {
     for (sql_type, json, written) in cases {
         assert_eq!(one(sql_type, json).as_deref(), Ok(written), "{json}");
     }
+    for json in ["2.7", "18446744073709551615", "1e999999999", "1e-999999999"] {
+        assert!(one(SqlType::Bigint, json).is_err(), "{json}");
+    }
+    assert!(again(&[("A", SqlType::Integer)], r#"{"A":3000000000}"#).unwrap_err().contains("does not fit INTEGER"));
 }
 
 #[test]

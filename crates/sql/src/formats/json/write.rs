@@ -8,6 +8,8 @@ use bigdecimal::BigDecimal;
 use ottla_connect_api::data::{Decimal, java};
 
 use super::shape::{Fields, Kind, Shape};
+use crate::formats::text;
+use crate::types::SqlType;
 use crate::value::Value;
 
 /// From this exponent on, Java writes a decimal number with `E`.
@@ -41,7 +43,7 @@ pub(super) fn value(out: &mut Vec<u8>, shape: &Shape, value: &Value) -> Result<(
             out.push(b'}');
         }
         (Kind::Struct(fields), Value::Struct(values)) => object(out, fields, values)?,
-        (Kind::Scalar, value) if crate::formats::text::fits(&shape.sql_type, value) => scalar(out, value),
+        (Kind::Scalar, value) if text::fits(&shape.sql_type, value) => scalar(out, &shape.sql_type, value),
         _ => return Err(format!("a value is not of type {}", shape.sql_type)),
     }
     Ok(())
@@ -69,7 +71,7 @@ fn separate(out: &mut Vec<u8>, place: usize) {
     }
 }
 
-fn scalar(out: &mut Vec<u8>, value: &Value) {
+fn scalar(out: &mut Vec<u8>, sql_type: &SqlType, value: &Value) {
     // Writing to a vector does not fail.
     let _ = match value {
         Value::Boolean(value) => write!(out, "{value}"),
@@ -83,6 +85,8 @@ fn scalar(out: &mut Vec<u8>, value: &Value) {
         }
         Value::Double(number) if number.is_finite() => write!(out, "{}", java::double(*number)),
         Value::Double(number) => write!(out, "\"{}\"", java::double(*number)),
+        // A number would count milliseconds.
+        Value::Micros(_) => write!(out, "\"{}\"", text::write(sql_type, value).unwrap_or_default()),
         Value::Decimal(number) => write!(out, "{}", decimal(number)),
         Value::Bytes(bytes) => write!(out, "\"{}\"", BASE64_STANDARD.encode(bytes)),
         Value::String(text) => {

@@ -6,11 +6,13 @@ use ottla_registry_client::Codec;
 use super::*;
 
 /// Reads column `A` from a record that has the first of a subject's versions.
-fn read(schema_type: SchemaType, versions: &[&str], json: &str, sql_type: SqlType) -> Option<Value> {
+pub(super) fn read(schema_type: SchemaType, versions: &[&str], json: &str, sql_type: SqlType) -> Option<Value> {
     let (format, start, end) = match schema_type {
         SchemaType::Avro => (FormatName::Avro, r#"{"type":"record","name":"R","fields":["#, "]}"),
         SchemaType::Json => (FormatName::JsonSr, r#"{"properties":{"#, "}}"),
-        SchemaType::Protobuf => (FormatName::Protobuf, r#"syntax = "proto3"; message R {"#, "}"),
+        SchemaType::Protobuf => {
+            (FormatName::Protobuf, r#"syntax = "proto3"; import "google/protobuf/timestamp.proto"; message R {"#, "}")
+        }
     };
     let store = Arc::new(MemorySchemaStore::default());
     for fields in versions {

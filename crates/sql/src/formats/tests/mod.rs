@@ -1,6 +1,7 @@
 //! What the formats of the schema registry do, as ksqlDB's test cases have it.
 
 mod evolution;
+mod exact;
 mod noise;
 mod outage;
 

@@ -22,7 +22,8 @@ pub(crate) struct DecimalAverage {
 }
 
 pub(super) fn make(call: &AggregateCall<'_>) -> Result<Box<dyn Accumulator>, FunctionError> {
-    let &[SqlType::Decimal { precision, scale }] = call.types else {
+    let &[SqlType::Decimal { precision, scale }] = Vec::from_iter(call.types.iter().map(SqlType::in_ksqldb)).as_slice()
+    else {
         return Err(FunctionError::new("AVG requires one argument"));
     };
     Ok(Box::new(DecimalAverage { precision, scale }))

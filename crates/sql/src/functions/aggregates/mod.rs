@@ -29,10 +29,6 @@ pub const AGGREGATES: &[&[Aggregate]] = &[
     sum::AGGREGATES,
 ];
 
-/// The property with which an integer overflow in a sum is an error. Statements that were stored without it continue
-/// with sums that wrap around.
-pub(crate) const CHECKED_SUMS: (&str, &str) = ("ksql.ottla.sum.checked", "true");
-
 /// Elements of a state. A record of the default `max.message.bytes` holds no more.
 const MAX_ELEMENTS: usize = 1_000_000;
 

@@ -58,8 +58,8 @@ pub(super) const AGGREGATES: &[Aggregate] = &[
     },
     Aggregate {
         name: "STDDEV_SAMP",
-        description: "The sample standard deviation in a pull query. As in ksqlDB, other queries return its square; use STDDEV there.",
-        overloads: of_numbers!(VARIANCE, 0),
+        description: "The sample standard deviation.",
+        overloads: of_numbers!(DEVIATION, 0),
     },
     Aggregate {
         name: "STDDEV_SAMPLE",
@@ -282,7 +282,10 @@ mod tests {
         close(merged(&*deviation, &values[..2], &values[2..]), &expected[3]);
         close(merged(&*deviation, &values, &[]), &expected[3]);
         close(undone(&*deviation, &values, Value::Integer(18)), &expected[2]);
-        assert_eq!(results(&*make("STDDEV_SAMP", SqlType::Integer), &values[..2]), [0.0, 32.0].map(Value::Double));
+        assert_eq!(
+            results(&*make("STDDEV_SAMP", SqlType::Integer), &values[..2]),
+            [0.0, 32_f64.sqrt()].map(Value::Double)
+        );
     }
 
     #[test]

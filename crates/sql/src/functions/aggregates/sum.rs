@@ -3,7 +3,7 @@
 use bigdecimal::{BigDecimal, Zero};
 use ottla_env::diagnostic::Diagnostic;
 
-use super::{CHECKED_SUMS, unfit, zero_for_nulls};
+use super::{unfit, zero_for_nulls};
 use crate::functions::{Accumulator, Aggregate, AggregateCall, AggregateOverload, FunctionError, Undo};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -40,9 +40,9 @@ fn make(call: &AggregateCall<'_>) -> Result<Box<dyn Accumulator>, FunctionError>
         [number] => number.clone(),
         _ => return Err(FunctionError::new("SUM requires one argument")),
     };
-    let wraps = !call.properties.contains_key(CHECKED_SUMS.0);
+
     if number.is_number() {
-        Ok(Box::new(Sum { number, wraps }))
+        Ok(Box::new(Sum { number }))
     } else {
         Err(FunctionError(format!("{number} cannot be summed")))
     }
@@ -51,8 +51,6 @@ fn make(call: &AggregateCall<'_>) -> Result<Box<dyn Accumulator>, FunctionError>
 #[derive(Debug)]
 struct Sum {
     number: SqlType,
-    /// Whether integers wrap around on overflow.
-    wraps: bool,
 }
 
 impl Sum {
@@ -82,7 +80,7 @@ impl Sum {
     }
 
     fn checked<T>(&self, (sum, overflowed): (T, bool)) -> Result<T, FunctionError> {
-        if overflowed && !self.wraps { Err(self.overflow()) } else { Ok(sum) }
+        if overflowed { Err(self.overflow()) } else { Ok(sum) }
     }
 
     fn overflow(&self) -> FunctionError {
@@ -120,6 +118,7 @@ impl Accumulator for Sum {
             SqlType::Integer => Value::Integer(0),
             SqlType::Bigint => Value::Bigint(0),
             SqlType::Decimal { scale, .. } => Value::Decimal(BigDecimal::zero().with_scale(i64::from(scale))),
+            SqlType::Numeric => Value::Decimal(BigDecimal::zero()),
             _ => Value::Double(0.0),
         }
     }
@@ -164,7 +163,7 @@ mod tests {
         assert_eq!(results(&*sum, &values), integers([1, 1, 3]));
         assert_eq!(merged(&*sum, &values[..1], &values[1..]), Value::Integer(3));
         assert_eq!(undone(&*sum, &values, Value::Integer(1)), Value::Integer(2));
-        assert_eq!(undone(&*sum, &integers([i32::MAX, 1]), Value::Integer(1)), Value::Integer(i32::MAX));
+        assert!(sum.add(Value::Integer(i32::MAX), &[Value::Integer(1)]).is_err());
     }
 
     #[test]

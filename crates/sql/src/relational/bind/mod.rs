@@ -1,41 +1,48 @@
 //! Resolves the names and types of a query, and turns it into a tree of [`Node`]s.
 
+mod aggregates;
+mod decorrelate;
 mod from;
+mod group;
 mod names;
 mod select;
+mod sets;
 mod sources;
 mod subquery;
+mod symbols;
+mod unnest;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(crate) use sources::source_names;
+pub(crate) use sources::{Reference, references};
+pub(super) use symbols::{Symbols, wider};
 
-use super::plan::{Aggregate, Column, Kind, Over, Sql, WindowFunction};
-use super::{Result, add_size, refuse};
-use crate::ast::relational::{Alias, Body, Parts, Query, Syntax};
-use crate::ast::{Expression, Operator, SortOrder};
-use crate::catalog::Source;
-use crate::expression::{Compiled, Scope, compile, decimal};
+use super::plan::{Aggregate, Column, Join, JoinKind, Kind, Over, Sql, WindowFunction};
+use super::{Result, refuse};
+use crate::ast::relational::{Alias, Body, Query};
+use crate::ast::{Expression, Operator, SortOrder, StandardQuery};
+use crate::catalog::{Catalog, Source};
 use crate::functions::Registry;
-use crate::planner::{column, columns};
+use crate::parser::spellings;
+use crate::planner::{column, columns, visit};
+use crate::time::Interval;
 use crate::types::SqlType;
 use crate::value::Value;
 use names::{Context, Names};
 
-/// The limits of a query after its `WITH` queries and aliases have been expanded.
+/// The limits of a query after its `WITH` queries, views and aliases have been expanded.
 const MAX_NODES: usize = 500;
 const MAX_NESTING: usize = 32;
-const MAX_COLUMNS: usize = 20_000;
 const MAX_TERMS: usize = 200_000;
 /// Each node can list all columns.
 const MAX_NODE_COLUMNS: usize = 1_000_000;
 
-/// A stream, a table, a view or a topic that a query reads.
+/// A stream, a table, a materialized view or a topic that a query reads.
 #[derive(Debug, Clone)]
 pub(crate) struct Input {
-    /// Its name is the one in the query.
+    /// It has the types of standard SQL, and the name that it has in the query.
     pub(crate) source: Arc<Source>,
     /// Whether it is a topic without a stream or table.
     pub(crate) is_topic: bool,
@@ -68,19 +75,10 @@ pub(super) struct Bound<'a> {
     pub(super) order: Vec<(String, SortOrder)>,
     pub(super) page: (u64, Option<u64>),
     pub(super) labels: Vec<String>,
+    pub(super) has_wildcard: bool,
     /// The IDs of the columns that must not be removed even if they are unused.
     pub(super) pinned: BTreeSet<String>,
     pub(super) symbols: Symbols<'a>,
-}
-
-/// The types of all columns of a query, by ID.
-pub(super) struct Symbols<'a> {
-    types: BTreeMap<String, SqlType>,
-    /// The last number that was appended to each name.
-    suffixes: BTreeMap<String, usize>,
-    /// The size of the types with all their parts written out.
-    bytes: usize,
-    functions: &'a Registry,
 }
 
 /// A query whose result has not been computed from the columns of its node yet.
@@ -88,65 +86,66 @@ struct Relation {
     node: Node,
     outputs: Vec<(String, Expression)>,
     order: Vec<(Expression, SortOrder)>,
-    /// The conditions that use columns of the enclosing query, which is joined on them.
-    correlation: Vec<Expression>,
-    /// For an aggregation without `GROUP BY` and `HAVING`: the IDs of its counts, which are 0 without input.
-    single_row: Option<Vec<String>>,
     labels: Vec<String>,
 }
 
-/// The `WITH` queries in scope. Each can use those before it.
-type CommonTables<'a> = Vec<&'a (Alias, Query)>;
+/// A `WITH` query, with the number of enclosing queries whose columns it can use.
+type CommonTable = (Alias, Arc<Query>, usize);
 
 struct Binder<'a> {
-    parts: &'a Parts,
     inputs: &'a [Input],
+    catalog: &'a Catalog,
     purpose: Purpose,
     symbols: Symbols<'a>,
-    common_tables: CommonTables<'a>,
-    /// Each use of a `WITH` query that breaks ties, with the IDs of its columns.
-    tie_breakers: Vec<(&'a Query, Vec<String>)>,
-    /// The distinct window functions that expressions refer to.
-    windows: Vec<window::Signature>,
+    /// How the names of the statement were typed, if it reads a topic, whose fields can differ only in case.
+    spellings: BTreeMap<String, Option<String>>,
+    /// The `WITH` queries in scope. Each can use those before it.
+    common_tables: Vec<CommonTable>,
+    /// The columns of the tables that precede the current one in its `FROM` clause.
+    preceding: Vec<Names>,
+    /// Each use of a `WITH` query whose rows are not determined, with the IDs of its columns.
+    undetermined: Vec<(Arc<Query>, Vec<String>)>,
+    pinned: BTreeSet<String>,
+    has_wildcard: bool,
     nesting: usize,
     nodes: usize,
     terms: usize,
 }
 
 pub(super) fn bind<'a>(
-    syntax: &'a Syntax,
+    StandardQuery { query, text, has_type_length }: &StandardQuery,
     inputs: &'a [Input],
+    catalog: &'a Catalog,
     purpose: Purpose,
     functions: &'a Registry,
 ) -> Result<Bound<'a>> {
+    if *has_type_length {
+        return refuse("A cast cannot have a length, or a precision of time. Use LEFT or DATE_TRUNC.");
+    }
     let mut binder = Binder {
-        parts: &syntax.parts,
         inputs,
+        catalog,
         purpose,
-        symbols: Symbols { types: BTreeMap::new(), suffixes: BTreeMap::new(), bytes: 0, functions },
+        symbols: Symbols::new(functions),
+        spellings: if inputs.iter().any(|input| input.is_topic) { spellings(text) } else { BTreeMap::new() },
         common_tables: Vec::new(),
-        tie_breakers: Vec::new(),
-        windows: Vec::new(),
+        preceding: Vec::new(),
+        undetermined: Vec::new(),
+        pinned: BTreeSet::new(),
+        has_wildcard: false,
         nesting: 0,
         nodes: 0,
         terms: 0,
     };
-    let query = &syntax.query;
-    let mut relation = binder.unlimited(query, None)?;
-    // A pull query without an order can stop at its limit.
-    let is_paged = purpose != Purpose::View && (query.order_by.is_empty() || query.limit.is_none());
-    if !is_paged {
-        relation = binder.limit(relation, query)?;
-    }
-    let order = if purpose == Purpose::View { Vec::new() } else { std::mem::take(&mut relation.order) };
-    let (node, order) = binder.sort_keys(relation.node, order)?;
+    // A pull query sorts and pages its result after the last operator.
+    let (relation, page) = match purpose {
+        Purpose::View => (Relation { order: Vec::new(), ..binder.query(query)? }, (0, None)),
+        Purpose::Pull { .. } => (binder.unlimited(query)?, (query.offset, query.limit)),
+    };
+    let (node, order) = binder.sort_keys(relation.node, relation.order)?;
     let (root, result) = binder.symbols.named(node, relation.outputs)?;
-    let page = if is_paged { (query.offset, query.limit) } else { (0, None) };
-    // Ties are broken by the columns that remain, so all uses of a query must keep the same ones.
-    let uses = |query: &Query| binder.tie_breakers.iter().filter(|(other, _)| std::ptr::eq(*other, query)).count();
-    let pinned =
-        binder.tie_breakers.iter().filter(|(query, _)| uses(query) > 1).flat_map(|(_, ids)| ids.clone()).collect();
-    Ok(Bound { root, result, order, page, labels: relation.labels, pinned, symbols: binder.symbols })
+    let Binder { pinned, has_wildcard, symbols, .. } = binder;
+    Ok(Bound { root, result, order, page, labels: relation.labels, has_wildcard, pinned, symbols })
 }
 
 impl Node {
@@ -158,9 +157,29 @@ impl Node {
         Self { kind: Kind::Empty, inputs: Vec::new(), columns: Vec::new() }
     }
 
+    /// The source of a query without `FROM`.
+    fn one_row() -> Self {
+        Self::new(Kind::Aggregate(Aggregate::default()), Self::empty(), Vec::new())
+    }
+
+    pub(super) fn join(kind: JoinKind, left: Self, right: Self, conditions: Vec<Expression>) -> Self {
+        let columns = left.columns.iter().chain(&right.columns).cloned().collect();
+        let join = Join { kind, keys: Vec::new(), conditions: conditions.into_iter().map(Sql).collect(), time: None };
+        Self { kind: Kind::Join(join), inputs: vec![left, right], columns }
+    }
+
+    /// Adds an operator that has these columns after those of its input.
+    fn append(self, kind: Kind, added: impl IntoIterator<Item = Column>) -> Self {
+        let columns = self.columns.iter().cloned().chain(added).collect();
+        Self::new(kind, self, columns)
+    }
+
     pub(super) fn filter(self, condition: Expression) -> Self {
-        let columns = self.columns.clone();
-        Self::new(Kind::Filter(Sql(condition)), self, columns)
+        self.append(Kind::Filter(Sql(condition)), [])
+    }
+
+    pub(super) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::empty())
     }
 
     pub(super) fn has(&self, id: &str) -> bool {
@@ -171,207 +190,79 @@ impl Node {
     pub(super) fn covers(&self, expression: &Expression) -> bool {
         columns(expression).iter().all(|(_, id)| self.has(id))
     }
-}
 
-impl Scope for Symbols<'_> {
-    fn column(&self, _: Option<&str>, name: &str) -> Option<(usize, SqlType)> {
-        Some((0, self.types.get(name)?.clone()))
+    /// Whether it, or a node below it, matches.
+    fn any(&self, matches: &dyn Fn(&Self) -> bool) -> bool {
+        matches(self) || self.inputs.iter().any(|input| input.any(matches))
     }
 
-    fn is_analytic(&self) -> bool {
-        true
-    }
-}
-
-impl Symbols<'_> {
-    /// Defines a column. Its ID resembles its name, because errors and `EXPLAIN` show it.
-    pub(super) fn define(&mut self, name: &str, sql_type: SqlType) -> Result<Column> {
-        if self.types.len() >= MAX_COLUMNS {
-            return refuse(format!("The query is too large: it has more than {MAX_COLUMNS} columns in all its parts."));
-        }
-        add_size(&mut self.bytes, &sql_type)?;
-        let (name, mut id) = (format!("{name:.200}"), format!("{name:.200}"));
-        while self.types.contains_key(&id) {
-            let suffix = self.suffixes.entry(name.clone()).or_insert(1);
-            *suffix += 1;
-            id = format!("{name}_{suffix}");
-        }
-        self.types.insert(id.clone(), sql_type.clone());
-        Ok(Column(id, sql_type))
+    /// Whether its result can depend on the order of rows with equal sort keys.
+    fn breaks_ties(&self) -> bool {
+        self.any(
+            &|node| matches!(&node.kind, Kind::Over(over) if over.functions.iter().any(WindowFunction::counts_rows)),
+        )
     }
 
-    fn get(&self, id: &str) -> Column {
-        Column(id.to_owned(), self.types.get(id).cloned().unwrap_or(SqlType::String))
-    }
-
-    fn compile(&self, expression: &Expression) -> Result<Compiled> {
-        Ok(compile(expression, self, self.functions)?)
-    }
-
-    /// `None` for a null without a type.
-    pub(super) fn type_of(&self, expression: &Expression) -> Result<Option<SqlType>> {
-        Ok(self.compile(expression)?.sql_type().cloned())
-    }
-
-    /// The value of an expression without columns.
-    pub(super) fn constant(&self, expression: &Expression) -> Option<Value> {
-        columns(expression).is_empty().then(|| self.compile(expression).ok()?.evaluate(&[]).ok())?
-    }
-
-    fn check_condition(&self, clause: &str, condition: &Expression) -> Result<()> {
-        match self.type_of(condition)? {
-            None | Some(SqlType::Boolean) => Ok(()),
-            Some(other) => refuse(format!("{clause} requires a BOOLEAN, not {other}.")),
-        }
-    }
-
-    /// The expression with a type, which it may have already.
-    pub(super) fn cast(&self, expression: Expression, to: &SqlType) -> Result<Expression> {
-        let has_type = self.type_of(&expression)?.as_ref() == Some(to);
-        Ok(if has_type { expression } else { Expression::Cast(Box::new(expression), to.clone()) })
-    }
-
-    /// Appends a column for each expression that is not a column already. Returns the names with their IDs.
-    pub(super) fn named(
-        &mut self,
-        node: Node,
-        expressions: Vec<(String, Expression)>,
-    ) -> Result<(Node, Vec<(String, String)>)> {
-        let mut all = node.columns.clone();
-        let mut computed = Vec::from_iter(all.iter().map(|known| Sql(column(&known.0))));
-        let mut ids = Vec::new();
-        for (name, expression) in expressions {
-            check_visible(&node, &expression)?;
-            let expression = Sql(expression);
-            let index = computed.iter().position(|known| is_same(&known.0, &expression.0)).unwrap_or(computed.len());
-            if index == computed.len() {
-                let sql_type = self.type_of(&expression.0)?.unwrap_or(SqlType::String);
-                all.push(self.define(&name, sql_type)?);
-                computed.push(expression);
-            }
-            ids.push((name, all[index].0.clone()));
-        }
-        Ok((if all.len() == node.columns.len() { node } else { Node::new(Kind::Project(computed), node, all) }, ids))
-    }
-
-    /// As [`Self::named`], with one name for all new columns.
-    pub(super) fn computed(&mut self, node: Node, name: &str, all: Vec<Expression>) -> Result<(Node, Vec<String>)> {
-        let (node, named) = self.named(node, all.into_iter().map(|one| (name.to_owned(), one)).collect())?;
-        Ok((node, named.into_iter().map(|(_, id)| id).collect()))
-    }
-
-    /// Removes duplicate rows, and all other columns.
-    fn distinct(&self, node: Node, ids: impl IntoIterator<Item = String>) -> Node {
-        let keys = unique(ids);
-        let columns = keys.iter().map(|id| self.get(id)).collect();
-        Node::new(Kind::Aggregate(Aggregate { keys, ..Aggregate::default() }), node, columns)
+    fn is_volatile(&self) -> bool {
+        self.any(&|node| node.kind.is_volatile())
     }
 }
 
-impl<'a> Binder<'a> {
+impl Binder<'_> {
     /// Counts nodes, so that the depth of the tree is bounded.
     fn count_nodes(&mut self, count: usize) -> Result<()> {
         self.nodes += count;
         match self.nodes > MAX_NODES || self.nodes * self.symbols.types.len() > MAX_NODE_COLUMNS {
-            true => {
-                refuse("The query is too large. Each use of a WITH query counts: move a part into a view of its own.")
-            }
+            true => refuse(
+                "The query is too large. Each subquery, each part of a UNION and each use of a WITH query or view counts: \
+                 move a part into a materialized view.",
+            ),
             false => Ok(()),
         }
     }
 
-    fn query(&mut self, query: &'a Query, outer: Option<&Names>) -> Result<Relation> {
-        let relation = self.unlimited(query, outer)?;
+    fn query(&mut self, query: &Query) -> Result<Relation> {
+        let relation = self.unlimited(query)?;
         self.limit(relation, query)
     }
 
     /// A query without its `LIMIT` and `OFFSET`.
-    fn unlimited(&mut self, query: &'a Query, outer: Option<&Names>) -> Result<Relation> {
+    fn unlimited(&mut self, query: &Query) -> Result<Relation> {
         if self.nesting == MAX_NESTING {
             return refuse(format!(
-                "The query is too large: its subqueries and WITH queries are nested {MAX_NESTING} deep."
+                "The query is too large: its subqueries, views and WITH queries are nested {MAX_NESTING} deep."
             ));
         }
         self.count_nodes(4)?;
         let known = self.common_tables.len();
-        for table in &query.with {
-            if self.common_tables[known..].iter().any(|other| other.0.name.eq_ignore_ascii_case(&table.0.name)) {
-                return refuse(format!("WITH defines {} more than once.", table.0.name));
+        for (alias, inner) in &query.with {
+            if self.common_tables[known..].iter().any(|other| other.0.name.eq_ignore_ascii_case(&alias.name)) {
+                return refuse(format!("WITH defines {} more than once.", alias.name));
             }
-            self.common_tables.push(table);
+            self.common_tables.push((alias.clone(), Arc::clone(inner), self.symbols.outer.len()));
         }
+        let preceding = std::mem::take(&mut self.preceding);
         self.nesting += 1;
-        let relation = match &query.body {
-            Body::Select(select) => self.select(select, &query.order_by, outer),
-            Body::Union { parts, distinct } => self.union(parts, *distinct, &query.order_by, outer),
-        };
+        let relation = self.body(&query.body, &query.order_by);
         self.nesting -= 1;
+        self.preceding = preceding;
         self.common_tables.truncate(known);
         relation
     }
 
-    fn union(
-        &mut self,
-        parts: &'a [Query],
-        distinct: usize,
-        order: &[(Expression, SortOrder)],
-        outer: Option<&Names>,
-    ) -> Result<Relation> {
-        // A single part is a query in parentheses.
-        let outer = outer.filter(|_| parts.len() == 1);
-        let mut parts = parts.iter().map(|part| self.query(part, outer)).collect::<Result<Vec<_>>>()?;
-        if distinct > 0 {
-            let rest = parts.split_off(distinct);
-            let mut first = self.concatenate(parts)?;
-            let ids = Vec::from_iter(first.node.columns.iter().map(|column| column.0.clone()));
-            first.node = self.symbols.distinct(first.node, ids);
-            parts = std::iter::once(first).chain(rest).collect();
-        }
-        let mut all = if parts.len() == 1 { parts.remove(0) } else { self.concatenate(parts)? };
+    fn body(&mut self, body: &Body, order: &[(Expression, SortOrder)]) -> Result<Relation> {
+        let mut all = match body {
+            Body::Select(select) => return self.select(select, order),
+            Body::Parenthesized(query) => self.query(query),
+            Body::Values(rows) => self.values(rows),
+            Body::Set { operation, keeps_duplicates, parts } => {
+                self.set_operation(*operation, *keeps_duplicates, parts)
+            }
+        }?;
         if !order.is_empty() {
             all.order = self.order_by(order, Context { aliases: &all.outputs, ..Context::new(&Names::default()) })?;
         }
         Ok(all)
-    }
-
-    /// `UNION ALL`.
-    fn concatenate(&mut self, mut parts: Vec<Relation>) -> Result<Relation> {
-        let (mut columns, mut outputs) = (Vec::new(), Vec::new());
-        if parts.iter().any(|part| part.outputs.len() != parts[0].outputs.len()) {
-            return refuse("The queries of a UNION must have the same number of columns.");
-        }
-        for (index, (name, _)) in parts[0].outputs.iter().enumerate() {
-            let all = parts.iter().map(|part| &part.outputs[index].1);
-            let sql_type = self.common_type(all, &format!("Column {name} of the UNION"))?;
-            let defined = self.symbols.define(name, sql_type)?;
-            outputs.push((name.clone(), column(&defined.0)));
-            columns.push(defined);
-        }
-        let (labels, mut inputs) = (std::mem::take(&mut parts[0].labels), Vec::new());
-        for part in parts {
-            let mut computed = Vec::new();
-            for ((_, expression), column) in part.outputs.into_iter().zip(&columns) {
-                check_visible(&part.node, &expression)?;
-                computed.push(Sql(self.symbols.cast(expression, &column.1)?));
-            }
-            inputs.push(Node::new(Kind::Project(computed), part.node, columns.clone()));
-        }
-        let node = Node { kind: Kind::Union, inputs, columns };
-        Ok(Relation { node, outputs, order: Vec::new(), correlation: Vec::new(), single_row: None, labels })
-    }
-
-    /// The type that holds the values of all expressions.
-    fn common_type<'e>(&self, all: impl IntoIterator<Item = &'e Expression>, what: &str) -> Result<SqlType> {
-        let mut common: Option<SqlType> = None;
-        for expression in all {
-            let Some(own) = self.symbols.type_of(expression)? else { continue };
-            let known = common.unwrap_or_else(|| own.clone());
-            common = wider(&known, &own);
-            if common.is_none() {
-                return refuse(format!("{what} has the types {known} and {own}. Use CAST."));
-            }
-        }
-        Ok(common.unwrap_or(SqlType::String))
     }
 
     /// Applies `LIMIT` and `OFFSET`, as a condition on the row number.
@@ -379,25 +270,28 @@ impl<'a> Binder<'a> {
         if query.limit.is_none() && query.offset == 0 {
             return Ok(relation);
         }
-        if !relation.correlation.is_empty() {
-            return refuse(
-                "A correlated subquery cannot have LIMIT or OFFSET. Join a subquery with ROW_NUMBER() OVER (PARTITION BY …) \
-                 instead.",
-            );
-        }
         let (node, order) = self.sort_keys(relation.node, std::mem::take(&mut relation.order))?;
         relation.order = order.iter().map(|(id, order)| (column(id), *order)).collect();
+        let last = query.limit.map(|limit| limit.saturating_add(query.offset));
+        Ok(Relation { node: self.numbered(node, Vec::new(), order, (query.offset, last))?, ..relation })
+    }
+
+    /// Keeps the rows of each partition whose number is greater than the first bound, and at most the second.
+    fn numbered(
+        &mut self,
+        node: Node,
+        partition: Vec<String>,
+        order: Vec<(String, SortOrder)>,
+        (skipped, last): (u64, Option<u64>),
+    ) -> Result<Node> {
         let number = self.symbols.define("ROW_NUMBER", SqlType::Bigint)?;
         let compared = |operator, bound: u64| {
-            let bound = i64::try_from(bound).unwrap_or(i64::MAX);
-            binary(operator, column(&number.0), literal(bound))
+            binary(operator, column(&number.0), literal(i64::try_from(bound).unwrap_or(i64::MAX)))
         };
-        let last = query.limit.map(|limit| compared(Operator::LessOrEqual, limit.saturating_add(query.offset)));
-        let first = (query.offset > 0).then(|| compared(Operator::Greater, query.offset));
-        let over = Over { order, functions: vec![WindowFunction::RowNumber], ..Over::default() };
-        let columns = node.columns.iter().cloned().chain([number]).collect();
-        let node = last.into_iter().chain(first).fold(Node::new(Kind::Over(over), node, columns), Node::filter);
-        Ok(Relation { node, single_row: None, ..relation })
+        let last = last.map(|last| compared(Operator::LessOrEqual, last));
+        let first = (skipped > 0).then(|| compared(Operator::Greater, skipped));
+        let over = Over { partition, order, functions: vec![WindowFunction::RowNumber], ..Over::default() };
+        Ok(last.into_iter().chain(first).fold(node.append(Kind::Over(over), [number]), Node::filter))
     }
 
     /// Computes the values by which rows are sorted.
@@ -406,45 +300,76 @@ impl<'a> Binder<'a> {
         node: Node,
         keys: Vec<(Expression, SortOrder)>,
     ) -> Result<(Node, Vec<(String, SortOrder)>)> {
-        let (expressions, orders): (Vec<_>, Vec<_>) = keys.into_iter().unzip();
-        expressions.iter().try_for_each(|expression| self.check_sortable("ORDER BY", expression))?;
+        let (mut expressions, orders): (Vec<_>, Vec<_>) = keys.into_iter().unzip();
+        for expression in &mut expressions {
+            // Intervals are sorted by their length, not by their fields.
+            if self.symbols.type_of(expression)?.is_some_and(|own| Interval::is_type(&own)) {
+                *expression = call("EPOCH", [expression.clone()]);
+            }
+            self.check_sortable("ORDER BY", expression)?;
+        }
         let (node, ids) = self.symbols.computed(node, "SORT_KEY", expressions)?;
         Ok((node, ids.into_iter().zip(orders).collect()))
     }
 
+    /// Refuses the nested types whose bytes do not sort like their values.
     fn check_sortable(&self, what: &str, expression: &Expression) -> Result<()> {
+        use SqlType::{Array, Map, Numeric, Struct, TimestampMicros, TimestampTz};
+        let is_unordered = |part: &SqlType| {
+            matches!(part, Map(..) | Numeric | TimestampMicros | TimestampTz) || Interval::is_type(part)
+        };
         match self.symbols.type_of(expression)? {
-            Some(nested @ (SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_))) => refuse(format!(
-                "{what} does not support the type {} of {expression}. Use its fields, or EPOCH for an interval.",
-                nested.base_name()
-            )),
+            Some(nested @ (Array(_) | Map(..) | Struct(_))) if symbols::has_part(&nested, &is_unordered) => {
+                refuse(format!(
+                    "{what} does not support the type {} of {expression}. Use its fields, or EPOCH for an interval.",
+                    nested.base_name()
+                ))
+            }
             _ => Ok(()),
         }
     }
 }
 
-/// Refuses the columns that a grouping has removed.
-fn check_visible(node: &Node, expression: &Expression) -> Result<()> {
-    match columns(expression).into_iter().find(|(_, id)| !node.has(id)) {
-        Some((_, id)) => refuse(format!("Column {id} must appear in GROUP BY or in an aggregate function.")),
-        None => Ok(()),
-    }
-}
-
-/// The type to which values of both types are converted when they are compared or united.
-pub(super) fn wider(left: &SqlType, right: &SqlType) -> Option<SqlType> {
-    use SqlType::{Bigint, Date, Double, Integer, Timestamp};
-    match (left, right) {
-        _ if left == right => Some(left.clone()),
-        (Integer, Bigint) | (Bigint, Integer) => Some(Bigint),
-        (Date, Timestamp) | (Timestamp, Date) => Some(Timestamp),
-        (Double, other) | (other, Double) => other.is_number().then_some(Double),
-        _ => decimal::widened(left, right),
-    }
-}
-
 pub(super) fn binary(operator: Operator, left: Expression, right: Expression) -> Expression {
     Expression::Binary { operator, left: Box::new(left), right: Box::new(right) }
+}
+
+fn call<const N: usize>(name: &str, arguments: [Expression; N]) -> Expression {
+    Expression::Call { name: name.to_owned(), arguments: arguments.into() }
+}
+
+/// The value where the condition holds, and otherwise null.
+fn when(condition: Expression, value: Expression) -> Expression {
+    Expression::Case { operand: None, branches: vec![(condition, value)], otherwise: None }
+}
+
+/// Whether any part of an expression matches.
+fn contains(expression: &Expression, matches: impl Fn(&Expression) -> bool) -> bool {
+    let mut found = false;
+    visit(expression, &mut |part| {
+        found |= matches(part);
+        !found
+    });
+    found
+}
+
+/// The distinct parts of some expressions that match, without those within such a part.
+fn find_all<'e>(
+    expressions: impl IntoIterator<Item = &'e Expression>,
+    matches: impl Fn(&Expression) -> bool,
+    most: usize,
+) -> Vec<Expression> {
+    let mut found = Vec::<Expression>::new();
+    for expression in expressions {
+        visit(expression, &mut |part| {
+            let is_match = matches(part);
+            if is_match && found.len() <= most && !found.iter().any(|known| is_same(known, part)) {
+                found.push(part.clone());
+            }
+            !is_match
+        });
+    }
+    found
 }
 
 /// Whether two expressions have the same values and type. The literals `1.0` and `1.00` are equal, but not the same.
@@ -457,20 +382,54 @@ fn literal(number: i64) -> Expression {
     Expression::Literal(i32::try_from(number).map_or(Value::Bigint(number), Value::Integer))
 }
 
-/// The operands of `AND`. `BETWEEN` counts as two comparisons.
-pub(super) fn conjuncts(condition: Expression) -> Vec<Expression> {
+/// The operands of a chain of `AND` or of `OR`.
+fn operands(condition: Expression, of: Operator) -> Vec<Expression> {
     let (mut all, mut pending) = (Vec::new(), vec![condition]);
     while let Some(next) = pending.pop() {
         match next {
-            Expression::Binary { operator: Operator::And, left, right } => pending.extend([*right, *left]),
-            Expression::Between { value, low, high } if matches!(*value, Expression::Column { .. }) => {
-                all.push(binary(Operator::GreaterOrEqual, (*value).clone(), *low));
-                all.push(binary(Operator::LessOrEqual, *value, *high));
-            }
+            Expression::Binary { operator, left, right } if operator == of => pending.extend([*right, *left]),
             other => all.push(other),
         }
     }
     all
+}
+
+/// Conditions that hold together exactly if this one does. `BETWEEN` counts as two comparisons, and what all operands
+/// of `OR` require is moved out of it, so that it can become the key of a join.
+fn conjuncts(condition: Expression) -> Vec<Expression> {
+    let mut all = Vec::new();
+    for one in operands(condition, Operator::And) {
+        match one {
+            Expression::Between { value, low, high } if matches!(*value, Expression::Column { .. }) => {
+                all.push(binary(Operator::GreaterOrEqual, (*value).clone(), *low));
+                all.push(binary(Operator::LessOrEqual, *value, *high));
+            }
+            Expression::Binary { operator: Operator::Or, .. } => all.append(&mut factored(one)),
+            other => all.push(other),
+        }
+    }
+    all
+}
+
+fn factored(disjunction: Expression) -> Vec<Expression> {
+    let branches = operands(disjunction.clone(), Operator::Or).into_iter().map(|one| operands(one, Operator::And));
+    let branches = Vec::from_iter(branches);
+    let is_in = |all: &[Expression], one: &Expression| all.iter().any(|other| is_same(one, other));
+    let mut common = branches[0].clone();
+    common.retain(|one| !crate::planner::is_volatile(one) && branches.iter().all(|branch| is_in(branch, one)));
+    if common.is_empty() {
+        return vec![disjunction];
+    }
+    let rest = |branch: Vec<Expression>| chain(Operator::And, branch.into_iter().filter(|one| !is_in(&common, one)));
+    // A branch with no other condition makes the rest true.
+    let rests = branches.into_iter().map(rest).collect::<Option<Vec<_>>>();
+    common.extend(rests.and_then(|rests| chain(Operator::Or, rests)));
+    common
+}
+
+/// The expressions with an operator between them; `None` if there are none.
+pub(super) fn chain(operator: Operator, all: impl IntoIterator<Item = Expression>) -> Option<Expression> {
+    all.into_iter().reduce(|left, right| binary(operator, left, right))
 }
 
 /// Keeps the first occurrence of each element.

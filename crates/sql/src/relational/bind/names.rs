@@ -1,25 +1,30 @@
 //! Resolves the names in expressions to the IDs of columns.
 
-use super::{Binder, MAX_TERMS, Purpose, literal};
-use crate::ast::relational::{Marker, Window};
-use crate::ast::{DISTINCT, Expression, SortOrder, split_filter};
+use super::aggregates::normalized;
+use super::group::GROUPING;
+use super::{Binder, MAX_TERMS, Purpose};
+use crate::ast::relational::{AggregateCall, Window};
+use crate::ast::{Expression, Operator, SortOrder};
 use crate::catalog::StatementError;
 use crate::catalog::schema::quoted;
 use crate::functions::{WITHOUT_PARENTHESES, canonical};
-use crate::planner::{column, convert_magic_times, rewrite, try_rewrite, visit, with_current_time};
+use crate::planner::{column, convert_magic_times, is_volatile, rewrite, try_rewrite, visit};
+use crate::relational::clock::current_time;
 use crate::relational::{Result, refuse};
 use crate::types::SqlType;
 use crate::value::Value;
 
 /// The number of columns that an error lists.
 const LISTED_COLUMNS: usize = 50;
-/// Functions without arguments whose results differ between calls, or depend on the time.
-const RANDOM: [&str; 2] = ["RANDOM", "UUID"];
-const CLOCKS: [&str; 5] = ["CURRENT_DATE", "CURRENT_TIME", "NOW", "UNIX_DATE", "UNIX_TIMESTAMP"];
+const MAX_SORT_KEYS: usize = 1_000;
 
 /// The columns that a `FROM` clause provides.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Names(pub(super) Vec<Name>);
+pub(super) struct Names {
+    pub(super) columns: Vec<Name>,
+    /// The order of a sorted subquery, which a query that only reads it keeps.
+    pub(super) order: Vec<(Expression, SortOrder)>,
+}
 
 #[derive(Debug, Clone)]
 pub(super) struct Name {
@@ -36,13 +41,8 @@ pub(super) struct Name {
 #[derive(Clone, Copy)]
 pub(super) struct Context<'c> {
     pub(super) names: &'c Names,
-    /// The columns of the enclosing query.
-    pub(super) outer: Option<&'c Names>,
-    /// Whether they may be used here.
-    pub(super) is_correlated: bool,
-    /// The result's columns, whose names apply if there is no such column, or if it is not among `group_keys`.
+    /// The result's columns, whose names apply if there is no such column.
     pub(super) aliases: &'c [(String, Expression)],
-    pub(super) group_keys: Option<&'c [Expression]>,
     pub(super) windows: &'c [(String, Window)],
     /// The parameters of the enclosing lambdas, each with its ID.
     pub(super) parameters: &'c [(String, String)],
@@ -50,49 +50,26 @@ pub(super) struct Context<'c> {
 
 impl<'c> Context<'c> {
     pub(super) fn new(names: &'c Names) -> Self {
-        Self { names, outer: None, is_correlated: false, aliases: &[], group_keys: None, windows: &[], parameters: &[] }
-    }
-}
-
-/// The only candidate with exactly this name, or else the only one whose name differs in case.
-fn only<'t, T>(
-    candidates: impl Iterator<Item = &'t T> + Clone,
-    name: &str,
-    name_of: impl Fn(&T) -> &str,
-    is_same: impl Fn(&T, &T) -> bool,
-) -> Result<Option<&'t T>> {
-    let is_exact = candidates.clone().any(|one| name_of(one) == name);
-    let mut matching =
-        candidates.filter(|one| if is_exact { name_of(one) == name } else { name_of(one).eq_ignore_ascii_case(name) });
-    let first = matching.next();
-    match first.is_some_and(|first| matching.any(|other| !is_same(first, other))) {
-        true => {
-            refuse(format!("Column {} is ambiguous. Qualify it with its table, or give it an alias.", quoted(name)))
-        }
-        false => Ok(first),
+        Self { names, aliases: &[], windows: &[], parameters: &[] }
     }
 }
 
 impl Names {
     pub(super) fn of(columns: Vec<(String, String)>) -> Self {
         let name = |(name, id)| Name { table: None, name, id, is_hidden: false, is_merged: false };
-        Self(columns.into_iter().map(name).collect())
+        Self { columns: columns.into_iter().map(name).collect(), order: Vec::new() }
+    }
+
+    pub(super) fn has(&self, id: &str) -> bool {
+        self.columns.iter().any(|one| one.id == id)
     }
 
     /// The columns of a table, or those that need no table name.
     pub(super) fn in_table<'n>(&'n self, table: Option<&'n str>) -> impl Iterator<Item = &'n Name> + Clone {
-        self.0.iter().filter(move |one| match table {
+        self.columns.iter().filter(move |one| match table {
             Some(table) => one.table.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(table)),
             None => !one.is_merged,
         })
-    }
-
-    pub(super) fn find<'n>(&'n self, table: Option<&'n str>, name: &str) -> Result<Option<&'n Name>> {
-        only(self.in_table(table), name, |one| &one.name, |a, b| a.id == b.id)
-    }
-
-    pub(super) fn require<'n>(&'n self, table: Option<&'n str>, name: &str) -> Result<&'n Name> {
-        self.find(table, name)?.ok_or_else(|| self.missing(table, name))
     }
 
     fn missing(&self, table: Option<&str>, name: &str) -> StatementError {
@@ -111,13 +88,59 @@ fn is_group_window(name: &str) -> bool {
     matches!(name.split('_').next(), Some("TUMBLE" | "HOP" | "SESSION"))
 }
 
-fn alias<'o>(outputs: &'o [(String, Expression)], name: &str) -> Result<Option<&'o Expression>> {
-    Ok(only(outputs.iter(), name, |one| &one.0, |a, b| a.1 == b.1)?.map(|(_, expression)| expression))
-}
-
 impl Binder<'_> {
-    /// Replaces names by IDs. `FILTER` becomes part of the argument of its aggregate.
+    /// The only candidate that is spelled as in the statement, or else has exactly this name, or else has it in another
+    /// case.
+    fn only<'t, T>(
+        &self,
+        candidates: impl Iterator<Item = &'t T>,
+        name: &str,
+        name_of: impl Fn(&T) -> &str,
+        is_same: impl Fn(&T, &T) -> bool,
+    ) -> Result<Option<&'t T>> {
+        let is_alike =
+            |own: &str| own.chars().flat_map(char::to_uppercase).eq(name.chars().flat_map(char::to_uppercase));
+        let mut matching = Vec::from_iter(candidates.filter(|one| is_alike(name_of(one))));
+        let preferred = match self.spellings.get(name) {
+            Some(typed) => typed.as_deref(),
+            None => Some(name),
+        };
+        if matching.iter().any(|one| Some(name_of(one)) == preferred) {
+            matching.retain(|one| Some(name_of(one)) == preferred);
+        }
+        let Some((first, others)) = matching.split_first() else { return Ok(None) };
+        match others.iter().find(|other| !is_same(first, other)).map(|other| (name_of(first), name_of(other))) {
+            None => Ok(Some(first)),
+            Some((first, second)) if first != second => {
+                refuse(format!("{name} is ambiguous. Write `{first}` or `{second}`, with the backticks."))
+            }
+            Some(_) => {
+                refuse(format!("Column {} is ambiguous. Qualify it with its table, or give it an alias.", quoted(name)))
+            }
+        }
+    }
+
+    pub(super) fn find<'n>(&self, names: &'n Names, table: Option<&'n str>, name: &str) -> Result<Option<&'n Name>> {
+        self.only(names.in_table(table), name, |one| &one.name, |a, b| a.id == b.id)
+    }
+
+    pub(super) fn require<'n>(&self, names: &'n Names, table: Option<&'n str>, name: &str) -> Result<&'n Name> {
+        self.find(names, table, name)?.ok_or_else(|| names.missing(table, name))
+    }
+
+    /// The expression of the result's column with this name.
+    pub(super) fn alias<'o>(&self, outputs: &'o [(String, Expression)], name: &str) -> Result<Option<&'o Expression>> {
+        Ok(self.only(outputs.iter(), name, |one| &one.0, |a, b| a.1 == b.1)?.map(|(_, expression)| expression))
+    }
+
+    /// Replaces names by IDs.
     pub(super) fn resolve(&mut self, expression: &Expression, context: Context<'_>) -> Result<Expression> {
+        self.refuse_ambiguous_series(expression)?;
+        self.resolve_unchecked(expression, context)
+    }
+
+    /// As [`Self::resolve`], where `GENERATE_SERIES` means rows.
+    pub(super) fn resolve_unchecked(&mut self, expression: &Expression, context: Context<'_>) -> Result<Expression> {
         let resolved = self.resolve_part(&convert_magic_times(expression)?, context)?;
         Ok(rewrite(&resolved, &mut |part| self.field_path(part).map(|(path, _)| path)))
     }
@@ -129,7 +152,7 @@ impl Binder<'_> {
             Expression::Column { name, .. } => Some((expression.clone(), self.symbols.types.get(name)?)),
             Expression::Field(base, name) => {
                 let (base, SqlType::Struct(fields)) = self.field_path(base)? else { return None };
-                let field = only(fields.iter(), name, |one| &one.name, |_, _| false).ok()??;
+                let field = self.only(fields.iter(), name, |one| &one.name, |_, _| false).ok()??;
                 Some((Expression::Field(Box::new(base), field.name.clone()), &field.sql_type))
             }
             Expression::Subscript(base, index) if matches!(**index, Expression::Literal(_)) => {
@@ -145,19 +168,26 @@ impl Binder<'_> {
         try_rewrite(expression, &mut |part| match part {
             Expression::Column { source, name } => self.column(source.as_deref(), name, context).map(Some),
             Expression::Lambda { parameters, body } => self.lambda(parameters, body, context).map(Some),
-            Expression::Call { name, arguments } => match Marker::of(part) {
-                Some((Marker::Over, index, [call])) => self.window_call(index, call, context).map(Some),
-                None if self.symbols.functions.is_aggregate(name) => self.aggregate(name, arguments, context).map(Some),
-                None if self.symbols.functions.is_table_function(name) => refuse(format!(
-                    "{name} is not supported in this kind of query. Use it in CREATE STREAM … AS SELECT first."
-                )),
-                None if is_group_window(name) => refuse(format!(
-                    "{name} is not supported in expressions. Write FROM TUMBLE(source, ts, INTERVAL '1' HOUR), or HOP or \
-                     SESSION, and group by window_start and window_end."
-                )),
-                None if arguments.is_empty() => self.volatile(name),
-                _ => Ok(None),
-            },
+            Expression::Over(over) => self.window_call(over, context).map(Some),
+            Expression::Aggregate(call) => self.aggregate(call, context).map(Some),
+            Expression::Call { name, arguments } if name == GROUPING || self.symbols.functions.is_aggregate(name) => {
+                let call =
+                    AggregateCall { name: name.clone(), arguments: arguments.clone(), ..AggregateCall::default() };
+                self.aggregate(&call, context).map(Some)
+            }
+            Expression::Call { name, .. } if is_group_window(name) => refuse(format!(
+                "{name} is not supported in expressions. Write FROM TUMBLE(source, ts, INTERVAL '1' HOUR), or HOP or \
+                 SESSION, and group by window_start and window_end."
+            )),
+            Expression::Call { name, arguments } if arguments.is_empty() => self.volatile(name),
+            // Only IN converts the values within a constructor to the types of the other side.
+            Expression::Binary { operator: Operator::Equal, left, right }
+                if is_constructor(left) != is_constructor(right) =>
+            {
+                let (value, constructor) = if is_constructor(right) { (left, right) } else { (right, left) };
+                let converted = Expression::In { value: value.clone(), list: vec![(**constructor).clone()] };
+                self.resolve_part(&converted, context).map(Some)
+            }
             _ => Ok(None),
         })
     }
@@ -174,28 +204,21 @@ impl Binder<'_> {
         if let Some((_, id)) = context.parameters.iter().rev().find(|(own, _)| table.is_none() && own == name) {
             return Ok(column(id));
         }
-        let found = context.names.find(table, name).map(|found| found.map(|found| column(&found.id)));
-        let is_visible = |found: &Expression| context.group_keys.is_none_or(|keys| keys.contains(found));
-        if table.is_none()
-            && !found.as_ref().is_ok_and(|found| found.as_ref().is_some_and(is_visible))
-            && let Some(aliased) = alias(context.aliases, name)?
-        {
-            self.count_terms(aliased)?;
-            return Ok(aliased.clone());
+        let found = self.find(context.names, table, name);
+        if let Ok(Some(found)) = found {
+            return Ok(column(&found.id));
         }
-        if let Some(found) = found? {
-            return Ok(found);
-        }
-        match context.outer.map(|outer| outer.find(table, name)).transpose()?.flatten() {
-            Some(found) if context.is_correlated => Ok(column(&found.id)),
-            Some(_) => refuse(format!(
-                "A subquery can use the column {name} of the enclosing query only in its own WHERE clause. Use a join."
-            )),
-            None if table.is_none() && WITHOUT_PARENTHESES.contains(&name) => {
-                self.volatile(name)?.ok_or_else(|| context.names.missing(table, name))
+        for outer in self.symbols.outer.iter().rev().filter(|_| found.is_ok()) {
+            if let Some(found) = self.find(outer, table, name)? {
+                return Ok(column(&found.id));
             }
-            None => Err(context.names.missing(table, name)),
         }
+        if let Some(aliased) = self.alias(context.aliases, name)?.filter(|_| table.is_none()) {
+            return self.count_terms(aliased).map(|()| aliased.clone());
+        }
+        found?;
+        let call = (table.is_none() && WITHOUT_PARENTHESES.contains(&name)).then(|| self.volatile(name));
+        call.transpose()?.flatten().ok_or_else(|| context.names.missing(table, name))
     }
 
     /// The parameters get IDs too, so that they cannot hide a column.
@@ -208,63 +231,37 @@ impl Binder<'_> {
         Ok(Expression::Lambda { parameters: all.drain(context.parameters.len()..).map(|(_, id)| id).collect(), body })
     }
 
-    /// A row must have the same values when it is retracted, so functions cannot depend on when they are called.
+    /// A view computes a row again to retract it, so its functions cannot depend on when they are called.
     fn volatile(&self, name: &str) -> Result<Option<Expression>> {
-        let (known, call) = (canonical(name), Expression::Call { name: name.to_owned(), arguments: Vec::new() });
-        match self.purpose {
-            _ if RANDOM.contains(&known.as_str()) => refuse(format!(
-                "{name} is not supported in this kind of query. Compute it in CREATE STREAM … AS SELECT first."
-            )),
-            _ if !CLOCKS.contains(&known.as_str()) => Ok(None),
-            Purpose::Pull { now_ms } => Ok(Some(with_current_time(&call, now_ms))),
-            Purpose::View => refuse(format!(
+        match (self.purpose, current_time(name, 0).is_some()) {
+            (Purpose::Pull { now_ms }, _) => Ok(current_time(name, now_ms)),
+            (Purpose::View, true) => refuse(format!(
                 "{name} is not supported in a materialized view, which changes only with its input. Group by TUMBLE or \
                  HOP, and use {name} in the queries that read the view."
             )),
+            (Purpose::View, false) if is_volatile(&super::call(name, [])) => refuse(format!(
+                "{name} is not supported in a materialized view. Compute it in CREATE STREAM … AS SELECT first."
+            )),
+            (Purpose::View, false) => Ok(None),
         }
     }
 
-    /// A call with at most one argument, which is wrapped in a call of `DISTINCT` if that applies.
-    pub(super) fn aggregate(
-        &mut self,
-        name: &str,
-        arguments: &[Expression],
-        context: Context<'_>,
-    ) -> Result<Expression> {
-        let ((arguments, filter), mut name) = (split_filter(arguments), canonical(name));
-        let (mut is_distinct, argument) = match arguments {
-            [] | [Expression::Star] if name == "COUNT" => (false, None),
-            [Expression::Call { name, arguments }] if name == DISTINCT => (true, arguments.first()),
-            arguments => (false, arguments.first()),
-        };
-        if name == "COUNT_DISTINCT" {
-            (is_distinct, name) = (true, "COUNT".to_owned());
-        }
-        if !["COUNT", "SUM", "AVG", "MIN", "MAX"].contains(&name.as_str()) {
-            let nearest = match name.as_str() {
-                "LATEST_BY_OFFSET" | "EARLIEST_BY_OFFSET" | "TOPK" | "TOPKDISTINCT" => "Select rows with ROW_NUMBER",
-                _ => "Apply it in a pull query that reads a view",
-            };
+    /// Resolves the operands of a call, and gives it its normal form.
+    pub(super) fn resolve_call(&mut self, call: &AggregateCall, context: Context<'_>) -> Result<AggregateCall> {
+        let resolved =
+            call.operands().map(|operand| self.resolve_part(operand, context)).collect::<Result<Vec<_>>>()?;
+        let mut resolved = resolved.into_iter();
+        Ok(normalized(call.map(&mut |operand| resolved.next().unwrap_or_else(|| operand.clone()))))
+    }
+
+    fn aggregate(&mut self, call: &AggregateCall, context: Context<'_>) -> Result<Expression> {
+        if call.name != GROUPING && !self.symbols.functions.is_aggregate(&call.name) {
             return refuse(format!(
-                "{name} is not supported in this kind of query, which has COUNT, SUM, AVG, MIN and MAX. {nearest}."
+                "{} is not an aggregate function, so it has no DISTINCT, ORDER BY or FILTER.",
+                canonical(&call.name)
             ));
         }
-        if arguments.len() > 1 || argument.is_none() && name != "COUNT" {
-            return refuse(format!("{name} requires exactly one argument."));
-        }
-        // The argument sees all columns. Under OVER, it can contain the aggregates that aliases stand for.
-        let inner = Context { group_keys: None, ..context };
-        let mut argument = argument.map(|argument| self.resolve_part(argument, inner)).transpose()?;
-        if let Some(filter) = filter {
-            let condition = self.resolve_part(filter, inner)?;
-            let branches = vec![(condition, argument.unwrap_or_else(|| literal(1)))];
-            argument = Some(Expression::Case { operand: None, branches, otherwise: None });
-        }
-        let wrapped = |argument| match is_distinct {
-            true => Expression::Call { name: DISTINCT.to_owned(), arguments: vec![argument] },
-            false => argument,
-        };
-        Ok(Expression::Call { name, arguments: argument.map(wrapped).into_iter().collect() })
+        Ok(Expression::Aggregate(Box::new(self.resolve_call(call, context)?)))
     }
 
     /// An element of `GROUP BY` or `ORDER BY`, which may be a position in the `SELECT` list.
@@ -280,7 +277,16 @@ impl Binder<'_> {
         self.count_terms(selected).map(|()| selected.clone())
     }
 
-    /// Resolves `ORDER BY`, in which the name of a result column takes precedence over a column of the input.
+    /// As [`Self::key`], but the name of a result column takes precedence over a column of the input.
+    pub(super) fn sort_key(&mut self, clause: &str, key: &Expression, context: Context<'_>) -> Result<Expression> {
+        match key {
+            Expression::Column { source: None, name } if let Some(selected) = self.alias(context.aliases, name)? => {
+                self.count_terms(selected).map(|()| selected.clone())
+            }
+            key => self.key(clause, key, context),
+        }
+    }
+
     pub(super) fn order_by(
         &mut self,
         keys: &[(Expression, SortOrder)],
@@ -288,18 +294,20 @@ impl Binder<'_> {
     ) -> Result<Vec<(Expression, SortOrder)>> {
         let mut resolved = Vec::new();
         for (key, order) in keys {
-            match key {
-                Expression::Star => {
-                    context.aliases.iter().try_for_each(|(_, selected)| self.count_terms(selected))?;
-                    resolved.extend(context.aliases.iter().map(|(_, selected)| (selected.clone(), *order)));
-                }
-                Expression::Column { source: None, name } if let Some(selected) = alias(context.aliases, name)? => {
-                    self.count_terms(selected)?;
-                    resolved.push((selected.clone(), *order));
-                }
-                key => resolved.push((self.key("ORDER BY", key, context)?, *order)),
+            if *key == Expression::Star {
+                context.aliases.iter().try_for_each(|(_, selected)| self.count_terms(selected))?;
+                resolved.extend(context.aliases.iter().map(|(_, selected)| (selected.clone(), *order)));
+            } else {
+                resolved.push((self.sort_key("ORDER BY", key, context)?, *order));
+            }
+            if resolved.len() > MAX_SORT_KEYS {
+                return refuse(format!("ORDER BY allows at most {MAX_SORT_KEYS} expressions."));
             }
         }
         Ok(resolved)
     }
+}
+
+fn is_constructor(expression: &Expression) -> bool {
+    matches!(expression, Expression::Struct(_) | Expression::Array(_))
 }

@@ -1,19 +1,17 @@
 //! Turns the subqueries in expressions into joins.
 
-use super::from::join;
 use super::names::Names;
-use super::select::contains;
-use super::{Binder, Node, Relation, binary, check_visible, literal, unique};
-use crate::ast::relational::{Marker, Query};
+use super::{Binder, Node, Relation, binary, contains};
+use crate::ast::relational::{Query, Subquery, Usage};
 use crate::ast::{Expression, Operator};
-use crate::planner::{column, columns, rewrite, try_rewrite};
-use crate::relational::plan::{Aggregate, Call, Function, JoinKind, Kind};
+use crate::planner::{column, columns, try_rewrite};
+use crate::relational::plan::{Call, Function, JoinKind, Kind};
 use crate::relational::{Result, refuse};
 use crate::types::SqlType;
 use crate::value::Value;
 
 pub(super) fn has_subquery(expression: &Expression) -> bool {
-    contains(expression, |part| Marker::of(part).is_some_and(|(marker, ..)| marker != Marker::Over))
+    contains(expression, |part| matches!(part, Expression::Subquery(_)))
 }
 
 fn is_null(value: Expression) -> Expression {
@@ -24,7 +22,14 @@ fn truth(value: bool) -> Expression {
     Expression::Literal(Value::Boolean(value))
 }
 
-impl<'a> Binder<'a> {
+impl Node {
+    /// Whether it is an aggregation without keys.
+    pub(super) fn is_single_row(&self) -> bool {
+        matches!(&self.kind, Kind::Aggregate(aggregate) if aggregate.keys.is_empty())
+    }
+}
+
+impl Binder<'_> {
     /// As [`Self::attach_subqueries`], for a condition in which null counts as false.
     pub(super) fn attach_to_condition(
         &mut self,
@@ -32,13 +37,14 @@ impl<'a> Binder<'a> {
         condition: &mut Expression,
         names: &Names,
     ) -> Result<Node> {
-        let Some((Marker::In, index, [value])) = Marker::of(condition) else {
-            return self.attach_subqueries(node, condition, names);
-        };
-        let mut value = value.clone();
-        node = self.attach_subqueries(node, &mut value, names)?;
-        *condition = self.is_in(&mut node, index, &value, names)?;
-        Ok(node)
+        if let Expression::Subquery(subquery) = condition
+            && let Subquery { usage: Usage::Any(value, operator), query } = &mut **subquery
+        {
+            node = self.attach_subqueries(node, value, names)?;
+            *condition = self.has_match(&mut node, query, (value, *operator), names)?;
+            return Ok(node);
+        }
+        self.attach_subqueries(node, condition, names)
     }
 
     /// Joins the subqueries of an expression to the rows, and replaces them by their columns.
@@ -51,136 +57,124 @@ impl<'a> Binder<'a> {
         if !has_subquery(expression) {
             return Ok(node);
         }
-        *expression = try_rewrite(expression, &mut |part| match Marker::of(part) {
-            Some((Marker::Scalar, index, _)) => self.scalar(&mut node, index, names).map(Some),
-            Some((Marker::Exists, index, _)) => self.exists(&mut node, index, names).map(Some),
-            Some((Marker::In, index, [value])) => {
-                let mut value = value.clone();
-                node = self.attach_subqueries(std::mem::replace(&mut node, Node::empty()), &mut value, names)?;
-                self.three_valued_in(&mut node, index, &value, names).map(Some)
+        *expression = try_rewrite(expression, &mut |part| {
+            let Expression::Subquery(subquery) = part else { return Ok(None) };
+            match &subquery.usage {
+                Usage::Scalar => self.scalar(&mut node, &subquery.query, names),
+                Usage::Exists => self.exists(&mut node, &subquery.query, names),
+                Usage::Any(value, operator) => {
+                    let mut value = value.clone();
+                    node = self.attach_subqueries(node.take(), &mut value, names)?;
+                    self.any(&mut node, &subquery.query, (&value, *operator), names)
+                }
             }
-            _ => Ok(None),
+            .map(Some)
         })?;
         Ok(node)
     }
 
-    fn subquery(&self, index: usize) -> &'a Query {
-        &self.parts.subqueries[index]
+    /// Binds something that can use the columns of an enclosing query.
+    pub(super) fn within<T>(&mut self, outer: &[Names], bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let known = self.symbols.outer.len();
+        self.symbols.outer.extend_from_slice(outer);
+        bind(self).inspect(|_| self.symbols.outer.truncate(known))
     }
 
-    fn exists(&mut self, node: &mut Node, index: usize, names: &Names) -> Result<Expression> {
-        let query = self.subquery(index);
-        let ignores_limit = query.offset == 0 && query.limit != Some(0);
-        let inner = if ignores_limit { self.unlimited(query, Some(names)) } else { self.query(query, Some(names)) }?;
-        if inner.single_row.is_some() {
-            return Ok(truth(true));
-        }
-        self.mark(node, inner.node, inner.correlation)
+    fn exists(&mut self, node: &mut Node, query: &Query, names: &Names) -> Result<Expression> {
+        let (ignores_limit, had_wildcard) = (query.offset == 0 && query.limit != Some(0), self.has_wildcard);
+        let bind = |binder: &mut Self| if ignores_limit { binder.unlimited(query) } else { binder.query(query) };
+        let inner = self.within(std::slice::from_ref(names), bind)?;
+        self.has_wildcard = had_wildcard;
+        if inner.node.is_single_row() { Ok(truth(true)) } else { self.mark(node, inner.node, Vec::new()) }
     }
 
-    /// A subquery with one column, and the expression of that column.
-    fn one_column(&mut self, index: usize, names: &Names) -> Result<(Relation, Expression)> {
-        let mut inner = self.query(self.subquery(index), Some(names))?;
-        match (inner.outputs.pop(), inner.outputs.len()) {
-            (Some((_, only)), 0) => Ok((inner, only)),
-            (_, others) => refuse(format!("A subquery in an expression must return one column, not {}.", others + 1)),
-        }
+    /// A subquery with one column, and the expression of that column. It is a column unless the subquery has a single
+    /// row, whose expression can be evaluated after the join.
+    fn one_column(&mut self, query: &Query, names: &Names) -> Result<(Node, Expression)> {
+        self.within(std::slice::from_ref(names), |binder| {
+            let Relation { node, mut outputs, .. } = binder.query(query)?;
+            match (outputs.pop(), outputs.len()) {
+                (Some((_, only)), 0) if node.is_single_row() && only != Expression::Literal(Value::Null) => {
+                    Ok((node, only))
+                }
+                (Some((_, only)), 0) => {
+                    binder.symbols.computed(node, "VALUE", vec![only]).map(|(node, ids)| (node, column(&ids[0])))
+                }
+                (_, more) => refuse(format!("A subquery in an expression must return one column, not {}.", more + 1)),
+            }
+        })
     }
 
-    /// Whether the subquery has a row that equals the value.
-    fn is_in(&mut self, node: &mut Node, index: usize, value: &Expression, names: &Names) -> Result<Expression> {
-        self.refuse_aggregates("the operand of IN (SELECT …)", value)?;
-        let (mut inner, found) = self.one_column(index, names)?;
-        if inner.single_row.is_some() {
-            return Ok(binary(Operator::Equal, value.clone(), self.join_scalar(node, inner, found)?));
-        }
-        let (right, ids) = self.symbols.computed(inner.node, "VALUE", vec![found])?;
-        inner.correlation.push(binary(Operator::Equal, value.clone(), column(&ids[0])));
-        self.mark(node, right, inner.correlation)
-    }
-
-    /// `IN` is null instead of false if the subquery has a row for which the comparison is null.
-    fn three_valued_in(
+    /// Whether a comparison is true for a row of the subquery. For a single row, it is that comparison.
+    fn has_match(
         &mut self,
         node: &mut Node,
-        index: usize,
-        value: &Expression,
+        query: &Query,
+        (value, operator): (&Expression, Operator),
         names: &Names,
     ) -> Result<Expression> {
-        let is_found = self.is_in(node, index, value, names)?;
+        self.refuse_aggregates("the operand of IN, ANY or ALL", value)?;
+        let (inner, found) = self.one_column(query, names)?;
+        if inner.is_single_row() {
+            *node = self.join_single_row(node.take(), inner)?;
+            return Ok(binary(operator, value.clone(), found));
+        }
+        self.mark(node, inner, vec![binary(operator, value.clone(), found)])
+    }
+
+    /// `ANY` is null instead of false if the subquery has a row for which the comparison is null.
+    fn any(
+        &mut self,
+        node: &mut Node,
+        query: &Query,
+        comparison: (&Expression, Operator),
+        names: &Names,
+    ) -> Result<Expression> {
+        let is_found = self.has_match(node, query, comparison, names)?;
         if !matches!(is_found, Expression::Column { .. }) {
             return Ok(is_found);
         }
-        let (mut inner, found) = self.one_column(index, names)?;
-        let (right, ids) = self.symbols.computed(inner.node, "IS_NULL", vec![is_null(found)])?;
-        inner.correlation.push(binary(Operator::Or, is_null(value.clone()), column(&ids[0])));
-        let is_unknown = self.mark(node, right, inner.correlation)?;
+        let (inner, found) = self.one_column(query, names)?;
+        let (inner, ids) = self.symbols.computed(inner, "IS_NULL", vec![is_null(found)])?;
+        let has_null = binary(Operator::Or, is_null(comparison.0.clone()), column(&ids[0]));
+        let is_unknown = self.mark(node, inner, vec![has_null])?;
         let unknown = Expression::Cast(Box::new(Expression::Literal(Value::Null)), SqlType::Boolean);
         let branches = vec![(is_found, truth(true)), (is_unknown, unknown)];
         Ok(Expression::Case { operand: None, branches, otherwise: Some(Box::new(truth(false))) })
     }
 
     /// Appends a column that says whether a row of `right` meets the conditions.
-    fn mark(&mut self, node: &mut Node, mut right: Node, conditions: Vec<Expression>) -> Result<Expression> {
+    fn mark(&mut self, node: &mut Node, right: Node, mut conditions: Vec<Expression>) -> Result<Expression> {
         self.count_nodes(2)?;
+        let (mut right, mut correlation) = self.decorrelate(node, right)?;
+        conditions.append(&mut correlation);
         // Duplicates would only cause further scans of the left rows.
         let mut used = Vec::from_iter(conditions.iter().flat_map(columns).map(|(_, id)| id).filter(|id| right.has(id)));
         if used.is_empty() {
             // Without a key, the aggregation would have a row even for an empty input.
             (right, used) = self.symbols.computed(right, "EXISTS", vec![truth(true)])?;
         }
-        let (left, mark) = (std::mem::replace(node, Node::empty()), self.symbols.define("MATCHED", SqlType::Boolean)?);
-        let columns = left.columns.iter().chain([&mark]).cloned().collect();
-        let joined = self.checked_join(JoinKind::Mark, left, self.symbols.distinct(right, used), conditions)?;
-        *node = Node { columns, ..joined };
+        let (right, mark) = (self.symbols.distinct(right, used)?, self.symbols.define("MATCHED", SqlType::Boolean)?);
+        let columns = node.columns.iter().chain([&mark]).cloned().collect();
+        *node = Node { columns, ..self.checked_join(JoinKind::Mark, node.take(), right, conditions)? };
         Ok(column(mark.0))
     }
 
-    fn checked_join(&self, kind: JoinKind, left: Node, right: Node, conditions: Vec<Expression>) -> Result<Node> {
-        let joined = join(kind, left, right, conditions.clone());
-        for condition in &conditions {
-            check_visible(&joined, condition)?;
-            self.symbols.check_condition("A subquery", condition)?;
-        }
-        Ok(joined)
-    }
-
-    fn scalar(&mut self, node: &mut Node, index: usize, names: &Names) -> Result<Expression> {
-        let (inner, value) = self.one_column(index, names)?;
-        self.join_scalar(node, inner, value)
-    }
-
-    fn join_scalar(&mut self, node: &mut Node, inner: Relation, mut value: Expression) -> Result<Expression> {
+    fn scalar(&mut self, node: &mut Node, query: &Query, names: &Names) -> Result<Expression> {
         self.count_nodes(3)?;
-        let Relation { node: mut right, mut correlation, single_row, .. } = inner;
-        let mut rows = None;
-        if let Some(counts) = single_row {
-            // A correlated aggregation has no group for the rows without a match.
-            value = rewrite(&value, &mut |part| {
-                let is_count = matches!(part, Expression::Column { name, .. } if counts.contains(name));
-                let arguments = || vec![part.clone(), Expression::Cast(Box::new(literal(0)), SqlType::Bigint)];
-                is_count.then(|| Expression::Call { name: "COALESCE".to_owned(), arguments: arguments() })
-            });
-        } else {
-            let (keyed, keys) = self.correlation_keys(right, &mut correlation)?;
-            let (input, ids) = self.symbols.computed(keyed, "VALUE", vec![value])?;
-            let (keys, argument) = (unique(keys), self.symbols.get(&ids[0]));
-            let only = self.symbols.define("SUBQUERY", argument.1.clone())?;
-            value = column(&only.0);
-            let count = rows.insert(self.symbols.define("ROWS", SqlType::Bigint)?).clone();
-            let columns = keys.iter().map(|id| self.symbols.get(id)).chain([only, count]).collect();
-            let calls = [(Function::Only, Some(argument)), (Function::Count, None)];
-            let calls = calls.map(|(function, argument)| Call { function, argument, is_distinct: false }).into();
-            right = Node::new(Kind::Aggregate(Aggregate { keys, calls, ..Aggregate::default() }), input, columns);
-        }
-        // An uncorrelated subquery has exactly one row by now.
-        let kind = if correlation.is_empty() { JoinKind::Inner } else { JoinKind::Left };
-        *node = self.checked_join(kind, std::mem::replace(node, Node::empty()), right, correlation)?;
+        let (inner, value) = self.one_column(query, names)?;
+        let (Expression::Column { name: id, .. }, false) = (&value, inner.is_single_row()) else {
+            *node = self.join_single_row(node.take(), inner)?;
+            return Ok(value);
+        };
+        let argument = self.symbols.get(id);
+        let only = self.symbols.define("SUBQUERY", argument.1.clone())?;
+        let (value, count) = (column(&only.0), self.symbols.define("ROWS", SqlType::Bigint)?);
         // Several rows are an error only for a row of the enclosing query that uses them.
-        if let Some(count) = rows {
-            let columns = node.columns.clone();
-            *node = Node::new(Kind::AtMostOne(count.0), std::mem::replace(node, Node::empty()), columns);
-        }
+        let check = Kind::AtMostOne(count.0.clone());
+        let calls = vec![(Call::new(Function::Only, Some(argument)), only), (Call::new(Function::Count, None), count)];
+        let inner = self.symbols.aggregate(inner, Vec::new(), calls)?;
+        *node = self.join_single_row(node.take(), inner)?.append(check, []);
         Ok(value)
     }
 }

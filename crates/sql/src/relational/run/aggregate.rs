@@ -2,15 +2,14 @@
 //!
 //! ```text
 //! group | 0                  the number of rows, and the accumulators
-//! group | 1 | call | value   the number of rows with the value, for DISTINCT, and for MIN and MAX with retractions
+//! group | 1 | call | value   the number of rows with the value, for the calls that store their values
+//! group | 2                  the row that was emitted and its errors, if a call is computed from its values
 //! ```
 
 use super::accumulator::{Accumulator, Aggregator};
-use super::encoding::{Reader, after, corrupt, put_int, put_row, put_slice, put_sorted};
+use super::encoding::{Reader, after, corrupt, put_int, put_row, put_slice, row_bytes};
 use super::operator::{BATCH_ROWS, Change, Context, Operator, TimeColumn, with_int};
 use super::{Buffer, Result, Row};
-use crate::ast::SortOrder;
-use crate::relational::plan::Function;
 use crate::value::Value;
 
 /// The size at which the values of a group are continued in another partial aggregate.
@@ -51,23 +50,6 @@ pub(super) struct Groups {
     scratch: Vec<u8>,
 }
 
-/// The order in which the best value of a function comes first.
-fn order_of(call: &Aggregator) -> SortOrder {
-    SortOrder { is_descending: call.function == Function::Max, nulls_first: false }
-}
-
-/// The call and the value at the end of a key.
-fn read_value<'a>(aggregate: &'a Aggregate, bytes: &[u8]) -> Result<(usize, &'a Aggregator, Value)> {
-    let mut reader = Reader(bytes);
-    let index: usize = reader.number()?;
-    let (call, _) = aggregate.calls.get(index).ok_or_else(corrupt)?;
-    let value = match order_of(call).is_descending {
-        true => Reader(&Vec::from_iter(reader.0.iter().map(|byte| !byte))).value()?,
-        false => reader.value()?,
-    };
-    Ok((index, call, value))
-}
-
 impl Groups {
     pub(super) fn is_empty(&self) -> bool {
         self.partials.is_empty()
@@ -88,15 +70,14 @@ impl Groups {
         for (index, ((call, has_values), state)) in
             aggregate.calls.iter().zip(&mut partial.totals.accumulators).enumerate()
         {
-            let value = if weight == 0 { &Value::Null } else { call.argument(row) };
             if !has_values {
-                let before = state.extreme.weight();
-                call.add(state, value, weight);
-                self.bytes = (self.bytes + state.extreme.weight()).saturating_sub(before);
-            } else if !value.is_null() {
+                let before = state.heap_bytes();
+                call.add_row(state, row, weight);
+                self.bytes = (self.bytes + state.heap_bytes()).saturating_sub(before);
+            } else if call.takes(row) {
                 self.scratch.clear();
                 put_int(&mut self.scratch, index as i64);
-                put_sorted(&mut self.scratch, value, order_of(call));
+                call.put_entry(&mut self.scratch, row);
                 if let Some(known) = partial.values.get_mut(&self.scratch) {
                     *known += weight;
                 } else {
@@ -107,8 +88,8 @@ impl Groups {
         }
     }
 
-    /// Removes a batch of groups. Each becomes its keys with a partial aggregate, or several if `splits` allows it.
-    pub(super) fn drain(&mut self, aggregate: &Aggregate, splits: bool, out: &mut Vec<(Row, i64)>) -> Result<()> {
+    /// Removes a batch of groups. Each becomes its keys with one or more partial aggregates.
+    pub(super) fn drain(&mut self, aggregate: &Aggregate, out: &mut Vec<(Row, i64)>) -> Result<()> {
         for (key, Partial { mut totals, mut values }) in std::iter::from_fn(|| self.partials.pop()).take(BATCH_ROWS) {
             let of_values: usize = values.keys().map(|value| value.len() + ENTRY_OVERHEAD).sum();
             self.bytes = self.bytes.saturating_sub(aggregate.group_bytes(&key) + of_values);
@@ -117,7 +98,7 @@ impl Groups {
             loop {
                 let mut bytes = Vec::with_capacity(32);
                 aggregate.write(&totals, &mut bytes);
-                let limit = if splits { bytes.len() + PARTIAL_BYTES } else { usize::MAX };
+                let limit = bytes.len() + PARTIAL_BYTES;
                 while let Some((value, weight)) = values.next_if(|_| bytes.len() < limit) {
                     put_slice(&mut bytes, &value);
                     put_int(&mut bytes, weight);
@@ -188,18 +169,26 @@ impl Aggregate {
             key.truncate(prefix);
             key.extend_from_slice(value);
             let old = context.state.get(&key)?.map_or(Ok(0), |stored| Reader(&stored).int())?;
-            // Without retractions, only the existence of a value matters.
-            if old > 0 && !self.has_retractions {
+            let mut entry = Reader(value);
+            let index: usize = entry.number()?;
+            let (call, _) = self.calls.get(index).ok_or_else(corrupt)?;
+            // Without retractions, only the existence of a distinct value matters.
+            if old > 0 && !self.has_retractions && call.is_distinct {
                 continue;
             }
             let new = old + weight;
             context.state.put(&key, (new != 0).then(|| with_int(&[], new)).as_deref(), old != 0);
-            if (old > 0) != (new > 0) {
-                let (index, call, value) = read_value(self, value)?;
-                let state = &mut totals.accumulators[index];
+            if call.function.needs_values() && !call.is_distinct {
+                totals.accumulators[index].count += weight;
+            } else if (old > 0) != (new > 0) {
+                let (value, state) = (call.first_of(entry.0)?, &mut totals.accumulators[index]);
                 call.add(state, &value, if new > 0 { 1 } else { -1 });
-                if new <= 0 && call.has_extreme() && state.extreme == value {
-                    lost_extremes.push((index, key.clone()));
+                if new <= 0 && call.function.is_extreme() && *state.extreme() == value {
+                    // An equal number with another scale can come earlier.
+                    lost_extremes.push((
+                        index,
+                        if call.has_plain_entries() { key.clone() } else { with_int(&key[..prefix], index as i64) },
+                    ));
                 }
             }
         }
@@ -212,8 +201,9 @@ impl Aggregate {
                     .map_or(true, |(_, count): &super::Entry| Reader(count).int().is_ok_and(|count| count > 0))
             };
             let next = context.state.scan(&lost, &end).find(is_present).transpose()?;
-            totals.accumulators[index].extreme =
-                next.map_or(Ok(Value::Null), |(key, _)| read_value(self, &key[prefix..]).map(|found| found.2))?;
+            let (call, start) = (&self.calls[index].0, with_int(&lost[..prefix], index as i64).len());
+            totals.accumulators[index]
+                .set_extreme(next.map_or(Ok(Value::Null), |(key, _)| call.first_of(&key[start..]))?);
         }
         Ok(())
     }
@@ -231,7 +221,8 @@ impl Operator for Aggregate {
         key.push(0);
         let stored = context.state.get(&key)?;
         let mut totals = stored.as_ref().map_or_else(|| Ok(self.empty()), |stored| self.read(&mut Reader(stored)))?;
-        let old = stored.as_ref().and_then(|_| self.result(&keys, &totals, -1, context));
+        let is_deferred = self.calls.iter().any(|(call, _)| call.function.needs_values());
+        let old = stored.as_ref().filter(|_| !is_deferred).and_then(|_| self.result(&keys, &totals, -1, context));
         totals.rows += change.rows;
         for (((call, _), state), other) in self.calls.iter().zip(&mut totals.accumulators).zip(&change.accumulators) {
             call.merge(state, other);
@@ -241,14 +232,53 @@ impl Operator for Aggregate {
         let is_used = keys.is_empty() || totals.rows != 0 || totals.accumulators.iter().any(|state| state.count != 0);
         let mut value = Vec::with_capacity(32);
         self.write(&totals, &mut value);
-        // A pull query merges each group once.
-        if !context.state.writes.is_permanent && stored.as_deref() != Some(&value) {
+        if stored.as_deref() != Some(&value) {
             context.state.put(&key, is_used.then_some(&value), stored.is_some());
         }
-        let new = self.result(&keys, &totals, 1, context);
-        if old != new {
-            context.out.changes.extend(old.map(|old| (old, -1)).into_iter().chain(new.map(|new| (new, 1))));
+        if is_deferred {
+            context.marks.insert(key, row_bytes(&keys));
+        } else {
+            let new = self.result(&keys, &totals, 1, context);
+            context.replace(old, new);
         }
         Ok(None)
+    }
+
+    /// Computes a group that has changed from all its values. The data of the mark is its keys.
+    fn settle(&self, key: Vec<u8>, data: &[u8], context: &mut Context<'_>) -> Result<()> {
+        let (group, keys) = (&key[..key.len() - 1], Reader(data).row(self.keys.len())?);
+        let totals = context.state.get(&key)?.map(|stored| self.read(&mut Reader(&stored))).transpose()?;
+        let (mut new, mut errors) = (None, Vec::new());
+        if let Some(totals) = totals.filter(|totals| totals.rows > 0 || keys.is_empty()) {
+            let row = new.insert(keys);
+            for (index, ((call, _), state)) in self.calls.iter().zip(&totals.accumulators).enumerate() {
+                let result = if call.function.needs_values() {
+                    let (prefix, mut fold) = (with_int(&[group, &[1]].concat(), index as i64), call.fold(state.count));
+                    for entry in context.state.scan(&prefix, &after(&prefix)) {
+                        let (key, copies) = entry?;
+                        context.out.cost += key.len();
+                        fold.add_entry(&key[prefix.len()..], Reader(&copies).int()?)?;
+                    }
+                    fold.finish()
+                } else {
+                    call.result(state, totals.rows)
+                };
+                row.push(result.unwrap_or_else(|error| {
+                    errors.push(Value::string(error));
+                    Value::Null
+                }));
+            }
+        }
+        let (key, errors) = ([group, &[2]].concat(), Value::Array(errors.into()));
+        let stored = context.state.get(&key)?;
+        let mut old =
+            stored.as_ref().map(|stored| Reader(stored).row(self.keys.len() + self.calls.len() + 1)).transpose()?;
+        let value = new.as_ref().map(|row| row_bytes(row.iter().chain([&errors])));
+        if value.as_deref() != stored.as_deref() {
+            context.state.put(&key, value.as_deref(), stored.is_some());
+        }
+        context.replace_errors(old.as_mut().and_then(Vec::pop), &errors);
+        context.replace(old, new);
+        Ok(())
     }
 }

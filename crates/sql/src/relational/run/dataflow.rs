@@ -4,6 +4,7 @@
 //! operator that has work runs first, so no queue holds more than one batch. A *flush* then empties the buffers and
 //! settles the marks, from the first operator to the last.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -13,12 +14,12 @@ use twox_hash::XxHash3_64;
 
 use super::aggregate::Groups;
 use super::encoding::{Reader, canonicalize, corrupt, put_int, put_row};
+use super::groups::HashGroups;
 use super::operator::{BATCH_ROWS, Change, Context, Marks, Produced, row_weight};
-use super::program::{Action, Program, evaluate, holds};
+use super::program::{Action, Program, holds, project};
 use super::sort_sample::SortSample;
 use super::state::{State, Store, Writes};
 use super::{Buffer, Result, Row};
-use crate::functions::limit;
 use crate::value::Value;
 
 /// The bytes that one call of [`Dataflow::run`] reads and emits, after which it leaves the rest for the next call.
@@ -70,6 +71,9 @@ pub(super) struct Slot {
     /// Whether its marks or its buffer are being emptied. It takes no changes meanwhile.
     pub(super) is_settling: bool,
     groups: Groups,
+    hashed: HashGroups,
+    /// The rows that it has numbered.
+    numbered: i64,
     rows: Buffer<Vec<u8>, (Row, i64)>,
     applied: usize,
     expired_to: Vec<u8>,
@@ -112,7 +116,7 @@ impl Slot {
     }
 
     fn has_buffer(&self) -> bool {
-        !self.groups.is_empty() || !self.rows.is_empty()
+        !self.groups.is_empty() || self.hashed.has_rows() || !self.rows.is_empty()
     }
 }
 
@@ -121,10 +125,10 @@ impl Dataflow {
         let mut slots = Vec::from_iter(program.steps.iter().map(|_| Slot::default()));
         for (step, slot) in program.steps.iter().zip(&mut slots).filter(|_| place.is_none()) {
             // An aggregation without keys has a row even for an empty input.
-            if let Action::Combine(aggregate) = &step.action
+            if let Action::Group(aggregate) = &step.action
                 && aggregate.keys.is_empty()
             {
-                slot.groups.add(aggregate, &[], 0);
+                slot.hashed.add_group(aggregate);
             }
         }
         let mut writes = Writes::default();
@@ -153,14 +157,14 @@ impl Dataflow {
     }
 
     /// Adds a row of an input, which has the columns of [`Plan::fields_of`](crate::relational::Plan::fields_of).
-    pub(crate) fn add(&mut self, input: usize, mut row: Row) {
+    pub(crate) fn add(&mut self, input: usize, row: &mut [Value]) {
         row.iter_mut().for_each(canonicalize);
         let program = Arc::clone(&self.program);
         if let [(only, _)] = program.scans[input][..] {
-            return self.forward(&program, only, row, 1);
+            return self.forward(&program, only, &*row, 1);
         }
         for (scan, columns) in &program.scans[input] {
-            self.forward(&program, *scan, columns.iter().map(|index| row[*index].clone()).collect(), 1);
+            self.forward(&program, *scan, Row::from_iter(columns.iter().map(|index| row[*index].clone())), 1);
         }
     }
 
@@ -209,6 +213,30 @@ impl Dataflow {
             slot.has_ended |= matches!(step.action, Action::Scan(own) if own == input);
         }
         self.is_flushing = true;
+    }
+
+    /// Whether further rows of an input can change the result of a pull query.
+    pub(crate) fn needs_input(&self, input: usize) -> bool {
+        let steps = &self.program.steps;
+        let is_full = |index: usize| matches!(steps[index].action, Action::Number(Some(limit)) if self.slots[index].numbered >= limit);
+        let path =
+            |scan: usize| std::iter::successors(Some(scan), |index| steps[*index].consumer.map(|(next, _)| next));
+        !self.program.has_limits || self.program.scans[input].iter().any(|(scan, _)| !path(*scan).any(is_full))
+    }
+
+    /// The memory of the groups of a pull query.
+    pub(crate) fn group_bytes(&self) -> usize {
+        self.slots.iter().map(|slot| slot.hashed.bytes()).sum()
+    }
+
+    /// As [`Self::effects`], with the vector that holds them.
+    pub(super) fn take_effects(&mut self) -> Vec<Effect> {
+        self.effects.extend(self.produced.errors.drain(..).map(|(message, weight)| Effect::Error { message, weight }));
+        std::mem::take(&mut self.effects)
+    }
+
+    pub(crate) fn has_effects(&self) -> bool {
+        !self.effects.is_empty() || !self.produced.errors.is_empty()
     }
 
     /// Whether [`Self::run`] has work.
@@ -355,8 +383,10 @@ impl Dataflow {
     /// Takes one batch out of the buffer of a step.
     fn drain(&mut self, program: &Program, index: usize) -> Result<()> {
         let (slot, out) = (&mut self.slots[index], &mut self.produced.changes);
-        if let Action::Combine(aggregate) = &program.steps[index].action {
-            return slot.groups.drain(aggregate, self.place.is_some(), out);
+        match &program.steps[index].action {
+            Action::Combine(aggregate) => return slot.groups.drain(aggregate, out),
+            Action::Group(aggregate) => return slot.hashed.drain(aggregate, &mut self.produced),
+            _ => {}
         }
         out.extend(std::iter::from_fn(|| slot.rows.pop()).take(BATCH_ROWS).map(|(_, change)| change));
         if slot.rows.is_empty() {
@@ -393,7 +423,14 @@ impl Dataflow {
     }
 
     /// Takes a row that a step has produced through the following steps, until one keeps it.
-    pub(super) fn forward(&mut self, program: &Program, mut from: usize, mut row: Row, weight: i64) {
+    pub(super) fn forward<'r>(
+        &mut self,
+        program: &Program,
+        mut from: usize,
+        row: impl Into<Cow<'r, [Value]>>,
+        mut weight: i64,
+    ) {
+        let mut row = row.into();
         while let Some((index, side)) = program.steps[from].consumer {
             if let Some(columns) = &program.steps[index].sort_columns {
                 self.slots[index].sort_sample.add(columns, &row, &program.checks);
@@ -407,38 +444,42 @@ impl Dataflow {
                     errors.extend(matches!(row[*count], Value::Bigint(2..)).then(|| (SEVERAL_ROWS.to_owned(), weight)));
                 }
                 Action::Project(computed) => {
-                    let value = |(expression, scale): &(_, Option<i64>)| match (
-                        evaluate(expression, &row, weight, errors),
-                        scale,
-                    ) {
-                        // Equal decimals have equal bytes only if they have the same scale.
-                        (Value::Decimal(number), Some(scale)) if number.fractional_digit_count() != *scale => {
-                            Value::Decimal(number.with_scale_round(*scale, bigdecimal::RoundingMode::HalfUp))
-                        }
-                        (mut value, _) => {
-                            canonicalize(&mut value);
-                            value
-                        }
-                    };
-                    // Most operators append a column or two.
-                    let mut projected = Row::with_capacity(computed.len() + 2);
-                    limit::of_row(|| projected.extend(computed.iter().map(value)));
-                    row = projected;
+                    row = project(computed, &row, weight, errors).into();
                 }
                 Action::Tumble(windows) => {
                     let Some(start_ms) = windows.starts(&row).next() else { return };
-                    row.extend(windows.bounds(&row, start_ms));
+                    let bounds = windows.bounds(&row, start_ms);
+                    row.to_mut().extend(bounds);
+                }
+                Action::Group(aggregate) => match self.slots[index].hashed.add(aggregate, &row, weight) {
+                    Ok(Some(distinct)) => (row, weight) = (distinct.into(), 1),
+                    outcome => return errors.extend(outcome.err().map(|error| (error, 1))),
+                },
+                Action::Number(limit) => {
+                    let numbered = &mut self.slots[index].numbered;
+                    let copies = weight.min(limit.unwrap_or(i64::MAX).saturating_sub(*numbered));
+                    for number in std::mem::replace(numbered, *numbered + copies.max(0)) + 1..=*numbered {
+                        self.forward(program, index, [&row[..], &[Value::Bigint(number)]].concat(), 1);
+                    }
+                    return;
                 }
                 Action::Combine(aggregate) => return self.slots[index].groups.add(aggregate, &row, weight),
-                Action::Consolidate => return self.consolidate(index, row, weight),
+                Action::Consolidate => return self.consolidate(index, row.into_owned(), weight),
                 Action::Exchange { keys, stage } => return self.exchange(index, keys, *stage, &row, weight),
                 Action::Return(columns) => {
-                    let row = columns.iter().map(|index| row[*index].clone()).collect();
+                    let is_whole = columns.iter().copied().eq(0..row.len());
+                    let row =
+                        if is_whole { row.into_owned() } else { columns.iter().map(|at| row[*at].clone()).collect() };
                     return self.effects.push(Effect::Change { row, weight });
                 }
-                Action::Append(columns) if weight == 1 => return self.append(columns, row),
+                Action::Append(columns) if weight == 1 => return self.append(columns, row.into_owned()),
                 Action::Operator(_) | Action::Append(_) => {
-                    self.slots[index].queue.push_back(Change { side, row, weight, cursor: Vec::new() });
+                    self.slots[index].queue.push_back(Change {
+                        side,
+                        row: row.into_owned(),
+                        weight,
+                        cursor: Vec::new(),
+                    });
                     self.last_busy = self.last_busy.max(Some(index));
                     return;
                 }

@@ -1,6 +1,7 @@
 //! The bytes of values in state and in repartition topics. This is a stored format.
 //!
-//! Values of one type sort like their bytes, equal values have equal bytes, and no value is a prefix of another.
+//! Values of one type sort like their bytes, equal values have equal bytes, and no value is a prefix of another. The
+//! exception is `NUMERIC`, whose values keep their scales: see [`SortKey`] and `Symbols::key`.
 
 use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::{BigInt, Sign};
@@ -9,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{Result, Row};
 use crate::ast::SortOrder;
+use crate::types::SqlType;
 use crate::value::Value;
 
 /// Ends an array, a map or a struct.
@@ -28,6 +30,7 @@ const ARRAY: u8 = 13;
 const MAP: u8 = 14;
 const STRUCT: u8 = 15;
 const NULL: u8 = 16;
+const MICROS: u8 = 17;
 /// No type is nested more deeply.
 const MAX_DEPTH: usize = 200;
 pub(super) const DIGEST_BYTES: usize = 16;
@@ -77,6 +80,7 @@ pub(super) fn put_value(out: &mut Vec<u8>, value: &Value) {
         Value::Time(value) => number(TIME, (*value).into()),
         Value::Date(value) => number(DATE, (*value).into()),
         Value::Timestamp(value) => number(TIMESTAMP, *value),
+        Value::Micros(value) => number(MICROS, *value),
         Value::Double(value) => number(DOUBLE, ordered_bits(canonical_double(*value).to_bits() as i64)),
         Value::Null => out.push(NULL),
         Value::Boolean(value) => out.push(if *value { TRUE } else { FALSE }),
@@ -136,7 +140,7 @@ fn put_nested<'v>(out: &mut Vec<u8>, tag: u8, values: impl Iterator<Item = &'v V
     out.push(END);
 }
 
-pub(super) fn put_row<'v>(out: &mut Vec<u8>, values: impl IntoIterator<Item = &'v Value>) {
+pub(crate) fn put_row<'v>(out: &mut Vec<u8>, values: impl IntoIterator<Item = &'v Value>) {
     values.into_iter().for_each(|value| put_value(out, value));
 }
 
@@ -146,24 +150,60 @@ pub(super) fn row_bytes<'v>(values: impl IntoIterator<Item = &'v Value>) -> Vec<
     bytes
 }
 
-/// A value that sorts in a direction. It cannot be read.
-pub(super) fn put_sorted(out: &mut Vec<u8>, value: &Value, order: SortOrder) {
-    if value.is_null() {
-        return out.push(if order.nulls_first { 0 } else { 0xff });
+/// A column by which rows are sorted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SortKey {
+    pub(super) index: usize,
+    pub(super) order: SortOrder,
+    is_numeric: bool,
+}
+
+impl SortKey {
+    pub(super) fn new(index: usize, order: SortOrder, sql_type: &SqlType) -> Self {
+        Self { index, order, is_numeric: *sql_type == SqlType::Numeric }
     }
-    let start = out.len();
-    put_value(out, value);
-    if order.is_descending {
+
+    /// Writes bytes that sort like a value of the column. They cannot be read.
+    pub(super) fn put(self, out: &mut Vec<u8>, value: &Value) {
+        let start = out.len();
+        match value {
+            Value::Null => return out.push(if self.order.nulls_first { 0 } else { 0xff }),
+            Value::Decimal(number) if self.is_numeric => put_numeric(out, number),
+            _ => put_value(out, value),
+        }
+        if self.order.is_descending {
+            out[start..].iter_mut().for_each(|byte| *byte = !*byte);
+        }
+    }
+}
+
+pub(super) fn put_sort_keys(out: &mut Vec<u8>, keys: &[SortKey], row: &[Value]) {
+    keys.iter().for_each(|key| key.put(out, &row[key.index]));
+}
+
+/// The sign, the number of digits before the point, and the digits without trailing zeros.
+fn put_numeric(out: &mut Vec<u8>, number: &BigDecimal) {
+    let (digits, scale) = number.as_bigint_and_scale();
+    out.extend([DECIMAL, digits.sign() as u8]);
+    if digits.sign() == Sign::NoSign {
+        return;
+    }
+    let (start, text) = (out.len(), digits.magnitude().to_string());
+    put_int(out, text.len() as i64 - scale);
+    out.extend(text.trim_end_matches('0').bytes().chain([0]));
+    if digits.sign() == Sign::Minus {
         out[start..].iter_mut().for_each(|byte| *byte = !*byte);
     }
 }
 
-/// Bytes that identify a row, and sort by some of its columns.
-pub(crate) fn sort_key(row: &[Value], order: &[(usize, SortOrder)]) -> Vec<u8> {
-    let mut key = Vec::new();
-    order.iter().for_each(|(index, order)| put_sorted(&mut key, &row[*index], *order));
-    put_row(&mut key, row);
-    key
+/// Whether two rows have the same bytes. Equal ones can differ in the scale of a number.
+pub(super) fn is_identical(left: Option<&[Value]>, right: Option<&[Value]>) -> bool {
+    let has_scale =
+        |value: &Value| matches!(value, Value::Decimal(_) | Value::Array(_) | Value::Struct(_) | Value::Map(_));
+    left == right
+        && left
+            .zip(right)
+            .is_none_or(|(left, right)| !left.iter().any(has_scale) || row_bytes(left) == row_bytes(right))
 }
 
 /// Identifies a row within a key. The hash is cryptographic, so that nobody can make one row replace another.
@@ -186,7 +226,7 @@ pub(super) fn corrupt() -> ottla_streams::BoxError {
 }
 
 /// The unread rest of some bytes.
-pub(super) struct Reader<'b>(pub(super) &'b [u8]);
+pub(crate) struct Reader<'b>(pub(crate) &'b [u8]);
 
 impl<'b> Reader<'b> {
     pub(super) fn take(&mut self, length: usize) -> Result<&'b [u8]> {
@@ -257,6 +297,7 @@ impl<'b> Reader<'b> {
             TIME => Value::Time(self.number()?),
             DATE => Value::Date(self.number()?),
             TIMESTAMP => Value::Timestamp(self.int()?),
+            MICROS => Value::Micros(self.int()?),
             tag @ (ARRAY | MAP | STRUCT) if depth < MAX_DEPTH => self.nested(tag, depth + 1)?,
             _ => return Err(corrupt()),
         })
@@ -275,7 +316,7 @@ impl<'b> Reader<'b> {
         })
     }
 
-    pub(super) fn row(&mut self, width: usize) -> Result<Row> {
+    pub(crate) fn row(&mut self, width: usize) -> Result<Row> {
         // Most operators append a column or two.
         let mut row = Row::with_capacity(width + 2);
         for _ in 0..width {
@@ -288,6 +329,22 @@ impl<'b> Reader<'b> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn sort_key(value: &Value, order: SortOrder, sql_type: &SqlType) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        SortKey::new(0, order, sql_type).put(&mut bytes, value);
+        bytes
+    }
+
+    #[test]
+    fn numerics_sort_by_their_values_whatever_their_scales() {
+        let texts =
+            ["-100", "-10.5", "-10.05", "-10", "-0.011", "-0.01", "0", "0.001", "0.1", "1", "1.01", "9.99", "10"];
+        let order = SortOrder { is_descending: false, nulls_first: false };
+        let key = |text: &str| sort_key(&Value::Decimal(text.parse().unwrap()), order, &SqlType::Numeric);
+        assert!(texts.map(key).is_sorted_by(|a, b| a < b));
+        assert_eq!([key("1.0"), key("0.00"), key("-10.50")], [key("1"), key("0"), key("-10.5")]);
+    }
 
     /// Lists of values of one type, each in ascending order.
     fn ascending() -> Vec<Vec<Value>> {
@@ -318,9 +375,7 @@ mod tests {
                     values.reverse();
                 }
                 values.insert(if nulls_first { 0 } else { values.len() }, Value::Null);
-                let key = |value: &Value| {
-                    sort_key(std::slice::from_ref(value), &[(0, SortOrder { is_descending, nulls_first })])
-                };
+                let key = |value: &Value| sort_key(value, SortOrder { is_descending, nulls_first }, &SqlType::String);
                 assert!(values.iter().map(key).is_sorted_by(|a, b| a < b), "{values:?}");
             }
         }

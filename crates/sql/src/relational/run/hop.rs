@@ -2,7 +2,7 @@
 
 use super::Result;
 use super::encoding::Reader;
-use super::operator::{Change, Context, Operator, copies_per_batch, millis, time_like, with_int};
+use super::operator::{Change, Context, Operator, copies_per_batch, millis, ticks_per_ms, with_int, with_ticks};
 use crate::value::Value;
 
 #[derive(Clone, Copy)]
@@ -22,7 +22,8 @@ impl Hop {
     }
 
     pub(super) fn bounds(self, row: &[Value], start_ms: i64) -> [Value; 2] {
-        [start_ms, start_ms + self.size_ms].map(|ms| time_like(&row[self.time], ms))
+        let time = &row[self.time];
+        [start_ms, start_ms + self.size_ms].map(|ms| with_ticks(time, ms.saturating_mul(ticks_per_ms(time))))
     }
 }
 

@@ -2,25 +2,35 @@
 
 mod accumulator;
 mod aggregate;
+mod batch;
+mod blocks;
 mod dataflow;
-mod encoding;
+pub(crate) mod encoding;
 mod exact;
+mod fold;
 mod gaps;
+mod groups;
 mod hop;
 mod join;
+mod key_set;
 mod latest;
+mod moments;
 mod operator;
 mod output;
 mod over;
+mod packed_key;
+mod partition;
 mod program;
 mod session;
 mod sort_sample;
 mod state;
 mod suspend;
+mod unnest;
 mod walk;
 
-pub(crate) use dataflow::{Dataflow, Effect, TaskPlace};
-pub(crate) use encoding::sort_key;
+pub(crate) use batch::Batch;
+pub(super) use dataflow::{Dataflow, Effect, TaskPlace};
+pub(super) use fold::registered_aggregate;
 pub(super) use gaps::Gaps;
 pub(crate) use program::Program;
 use state::Entry;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::encoding::{Reader, after, put_int, put_row};
+use super::encoding::{Reader, after, is_identical, put_int, put_row};
 use super::state::{Entry, State};
 use super::{Result, Row};
 use crate::value::Value;
@@ -90,16 +90,30 @@ pub(super) struct TimeColumn {
     pub(super) lag_ms: i64,
 }
 
-pub(super) fn millis(value: &Value) -> Option<i64> {
+/// The number in a time or an integer, in its own unit.
+pub(super) fn ticks(value: &Value) -> Option<i64> {
     match value {
-        Value::Bigint(ms) | Value::Timestamp(ms) => Some(*ms),
+        Value::Bigint(ticks) | Value::Timestamp(ticks) | Value::Micros(ticks) => Some(*ticks),
         _ => None,
     }
 }
 
-/// A time with the type of another one.
-pub(super) fn time_like(model: &Value, ms: i64) -> Value {
-    if matches!(model, Value::Timestamp(_)) { Value::Timestamp(ms) } else { Value::Bigint(ms) }
+pub(super) fn ticks_per_ms(model: &Value) -> i64 {
+    if matches!(model, Value::Micros(_)) { 1_000 } else { 1 }
+}
+
+/// The millisecond that contains a time.
+pub(super) fn millis(value: &Value) -> Option<i64> {
+    ticks(value).map(|ticks| ticks.div_euclid(ticks_per_ms(value)))
+}
+
+/// A value with the type of another one.
+pub(super) fn with_ticks(model: &Value, ticks: i64) -> Value {
+    match model {
+        Value::Timestamp(_) => Value::Timestamp(ticks),
+        Value::Micros(_) => Value::Micros(ticks),
+        _ => Value::Bigint(ticks),
+    }
 }
 
 impl TimeColumn {
@@ -202,6 +216,23 @@ impl Context<'_> {
 
     pub(super) fn emit(&mut self, row: Row, weight: i64) {
         self.out.changes.push((row, weight));
+    }
+
+    /// Retracts a row and adds another one, unless they are the same.
+    pub(super) fn replace(&mut self, old: Option<Row>, new: Option<Row>) {
+        if !is_identical(old.as_deref(), new.as_deref()) {
+            self.out.changes.extend(old.map(|old| (old, -1)).into_iter().chain(new.map(|new| (new, 1))));
+        }
+    }
+
+    /// The same for arrays of error messages.
+    pub(super) fn replace_errors(&mut self, old: Option<Value>, new: &Value) {
+        for (errors, weight) in [(old.as_ref(), -1), (Some(new), 1)].into_iter().filter(|_| old.as_ref() != Some(new)) {
+            let Some(Value::Array(errors)) = errors else { continue };
+            let text =
+                |error: &Value| if let Value::String(text) = error { Some((text.to_string(), weight)) } else { None };
+            self.out.errors.extend(errors.iter().filter_map(text));
+        }
     }
 
     /// The value of a result, or null after an error.

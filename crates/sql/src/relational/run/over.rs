@@ -5,13 +5,14 @@
 //! partition | 1 | sort key | digest of the row | copy   the number of copies, the row, and its results
 //! ```
 //! A change only leaves a mark. At the next flush, a [`Walk`] recomputes the rows from there until they stay the same.
+//! The functions that a walk cannot continue are recomputed for their whole [`partition`].
 
 use super::accumulator::Aggregator;
-use super::encoding::{DIGEST_BYTES, Reader, after, digest, put_int, put_slice, put_sorted, row_bytes};
-use super::operator::{Change, Context, Operator, TimeColumn, millis, successor, time_like};
+use super::encoding::{DIGEST_BYTES, Reader, SortKey, after, digest, put_int, put_slice, put_sort_keys, row_bytes};
+use super::operator::{Change, Context, Operator, TimeColumn, successor, ticks, with_ticks};
+use super::partition;
 use super::walk::Walk;
 use super::{Result, Row};
-use crate::ast::SortOrder;
 use crate::relational::plan::Frame;
 use crate::value::Value;
 
@@ -26,17 +27,23 @@ pub(super) enum Function {
     DenseRank,
     Offset { column: usize, offset: i64, default: Option<usize> },
     Aggregate(Aggregator, Frame),
+    Value { column: usize, position: Option<i64>, frame: Frame },
+    Ntile(i64),
+    PercentRank,
+    CumeDist,
 }
 
 pub(super) struct Over {
     pub(super) partition: Vec<usize>,
-    pub(super) order: Vec<(usize, SortOrder)>,
+    pub(super) order: Vec<SortKey>,
     pub(super) functions: Vec<Function>,
     pub(super) width: usize,
     pub(super) limit: Option<(usize, i64)>,
     /// Whether no row is ever retracted, so that rows beyond the limit are deleted.
     pub(super) is_append_only: bool,
     pub(super) time: Option<TimeColumn>,
+    /// Whether a change makes it compute its whole partition again.
+    pub(super) reads_partitions: bool,
 }
 
 /// The value of a row's entry.
@@ -127,9 +134,9 @@ impl Over {
 
     /// How the keys begin of the rows whose sort value follows that of a row by a distance. `None` for a null.
     pub(super) fn moved(&self, prefix: &[u8], row: &[Value], distance: i64) -> Option<Vec<u8>> {
-        let (&(index, order), mut key) = (self.order.first()?, prefix.to_vec());
-        let moved = millis(&row[index])?.saturating_add(if order.is_descending { -distance } else { distance });
-        put_sorted(&mut key, &time_like(&row[index], moved), order);
+        let (by, mut key) = (self.order.first()?, prefix.to_vec());
+        let moved = ticks(&row[by.index])?.saturating_add(if by.order.is_descending { -distance } else { distance });
+        by.put(&mut key, &with_ticks(&row[by.index], moved));
         Some(key)
     }
 
@@ -149,13 +156,13 @@ impl Over {
         let (mut start, mut horizon) = (&key[..key.len() - size_of::<u32>()], successor(key));
         for frame in self.frames() {
             let (first, last) = match frame {
-                Frame::Rows { .. } => continue,
+                Frame::Rows { .. } | Frame::General { .. } => continue,
                 Frame::Partition => (rows, None),
                 Frame::Range { preceding } => (peers, preceding.and_then(|distance| self.moved(rows, row, distance))),
             };
             (start, horizon) = (start.min(first), horizon.max(after(last.as_deref().unwrap_or(first))));
         }
-        if self.limit.is_some_and(|(_, limit)| limit <= SMALL_LIMIT) {
+        if self.reads_partitions || self.limit.is_some_and(|(_, limit)| limit <= SMALL_LIMIT) {
             start = rows;
         }
         let data = Mark { start: Start::AtChange, prefix, horizon }.bytes();
@@ -176,7 +183,7 @@ impl Operator for Over {
         let prefix = key.len();
         let limit = if self.limit.is_some() { context.state.get(&limit_key(&key))? } else { None };
         let is_beyond = |key: &[u8]| limit.as_ref().is_some_and(|limit| *key >= **limit);
-        self.order.iter().for_each(|(index, order)| put_sorted(&mut key, &change.row[*index], *order));
+        put_sort_keys(&mut key, &self.order, &change.row);
         if self.is_append_only && is_beyond(&key) {
             return Ok(None);
         }
@@ -212,7 +219,11 @@ impl Operator for Over {
     }
 
     fn settle(&self, key: Vec<u8>, data: &[u8], context: &mut Context<'_>) -> Result<()> {
-        Walk::run(self, &key, Mark::read(data)?, context)
+        if self.reads_partitions {
+            partition::run(self, &key, context)
+        } else {
+            Walk::run(self, &key, Mark::read(data)?, context)
+        }
     }
 
     fn is_limited(&self) -> bool {

@@ -1,10 +1,14 @@
 //! [`Program`]: a plan whose expressions are compiled and whose columns are positions. All tasks of a view share it.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::Row;
 use super::accumulator::Aggregator;
 use super::aggregate::Aggregate;
+use super::encoding::{SortKey, canonicalize};
+use super::fold::registered_aggregate;
 use super::hop::Hop;
 use super::join::Join;
 use super::latest::{First, Latest};
@@ -13,22 +17,37 @@ use super::output::Output;
 use super::over::{self, Over};
 use super::session::Session;
 use super::sort_sample::SortColumns;
+use super::unnest::{Elements, Unnest};
+use crate::ast::SortOrder;
 use crate::catalog::StatementError;
-use crate::expression::{Compiled, Scope, ValueChecks, compile};
-use crate::functions::{FunctionError, Registry};
+use crate::expression::{Compiled, Scope, ValueChecks, compile, compile_table_function};
+use crate::functions::{FunctionError, Registry, Rules, limit};
+use crate::relational::Result;
 use crate::relational::plan::{
-    self, Call, Closing, Column, Columns, Function, Kind, OutputKey, Plan, Sql, WindowFunction,
+    self, Call, Closing, Column, Columns, Function, Kind, OutputKey, Plan, Set, Sql, WindowFunction,
 };
-use crate::relational::{Result, rules};
 use crate::types::SqlType;
 use crate::value::Value;
 
 pub(crate) struct Program {
     pub(super) steps: Vec<Step>,
-    /// For each input, its scans with the position of each of their columns in [`Plan::fields_of`].
+    /// For each input, the steps after which its rows enter, with the position of each of their columns in
+    /// [`Plan::fields_of`].
     pub(super) scans: Vec<Vec<(usize, Vec<usize>)>>,
     /// Warns if numbers, times or dates are ordered as text.
     pub(crate) checks: Arc<ValueChecks>,
+    /// Whether a step takes only a number of rows.
+    pub(super) has_limits: bool,
+    /// The sort keys of a pull query's result.
+    pub(super) order: Vec<SortKey>,
+}
+
+/// What the operators of a plan are compiled with.
+struct Compiler<'c> {
+    plan: &'c Plan,
+    functions: &'c Registry,
+    properties: &'c BTreeMap<String, String>,
+    checks: Arc<ValueChecks>,
 }
 
 pub(super) struct Step {
@@ -56,6 +75,8 @@ pub(super) enum Action {
     /// A row has at most one such window, so it needs no queue.
     Tumble(Hop),
     Combine(Arc<Aggregate>),
+    Group(Arc<Aggregate>),
+    Number(Option<i64>),
     Consolidate,
     Exchange {
         keys: Vec<usize>,
@@ -78,6 +99,29 @@ pub(super) fn evaluate(expression: &Compiled, row: &[Value], weight: i64, errors
     let value = expression.evaluate_reporting(row, &report).inspect_err(report).unwrap_or(Value::Null);
     errors.extend(failure.into_inner().map(|message| (message, weight)));
     value
+}
+
+/// The row of a projection.
+pub(super) fn project(
+    computed: &[(Compiled, Option<i64>)],
+    row: &[Value],
+    weight: i64,
+    errors: &mut Vec<(String, i64)>,
+) -> Row {
+    let value = |(expression, scale): &(_, Option<i64>)| match (evaluate(expression, row, weight, errors), scale) {
+        // Equal decimals have equal bytes only if they have the same scale.
+        (Value::Decimal(number), Some(scale)) if number.fractional_digit_count() != *scale => {
+            Value::Decimal(number.with_scale_round(*scale, bigdecimal::RoundingMode::HalfUp))
+        }
+        (mut value, _) => {
+            canonicalize(&mut value);
+            value
+        }
+    };
+    // Most operators append a column or two.
+    let mut projected = Row::with_capacity(computed.len() + 2);
+    limit::of_row(|| projected.extend(computed.iter().map(value)));
+    projected
 }
 
 pub(super) fn holds(condition: &Compiled, row: &[Value], weight: i64, errors: &mut Vec<(String, i64)>) -> bool {
@@ -136,23 +180,24 @@ fn sort_columns(plan: &Plan, operator: &plan::Operator) -> Option<SortColumns> {
     has_text.then_some(SortColumns { partition: positions(input, partition).ok()?, order })
 }
 
-fn aggregator(columns: &[Column], call: &Call, checks: &Arc<ValueChecks>) -> Result<Aggregator> {
-    let orders_text =
-        matches!((call.function, &call.argument), (Function::Min | Function::Max, Some(Column(_, SqlType::String))));
-    Ok(Aggregator {
-        function: call.function,
-        argument: call.argument.as_ref().map(|argument| position(columns, &argument.0)).transpose()?,
-        input_type: call.argument.as_ref().map_or(SqlType::Bigint, |argument| argument.1.clone()),
-        checks: orders_text.then(|| Arc::clone(checks)),
-    })
+fn sort_keys(columns: &[Column], order: &[(String, SortOrder)]) -> Result<Vec<SortKey>> {
+    let key =
+        |(id, order): &(String, SortOrder)| position(columns, id).map(|at| SortKey::new(at, *order, &columns[at].1));
+    order.iter().map(key).collect()
 }
 
 impl Program {
-    pub(crate) fn new(plan: &Plan, inputs: usize, functions: &Registry) -> Result<Self> {
-        let (functions, mut steps) = (functions.with_rules(rules(plan.is_standard)), Vec::<Step>::new());
+    /// `properties` are those of the statement, which limit some of ksqlDB's aggregates.
+    pub(crate) fn new(
+        plan: &Plan,
+        inputs: usize,
+        functions: &Registry,
+        properties: &BTreeMap<String, String>,
+    ) -> Result<Self> {
+        let (functions, mut steps) = (functions.with_rules(plan.rules()), Vec::<Step>::new());
         let (mut scans, fields) =
             (vec![Vec::new(); inputs], Vec::from_iter((0..inputs).map(|input| plan.fields_of(input))));
-        let checks = Arc::new(ValueChecks::of_text_order());
+        let compiler = Compiler { plan, functions, properties, checks: Arc::new(ValueChecks::of_text_order()) };
         if plan.operators.len() >= u16::MAX.into() {
             return Err(invalid());
         }
@@ -173,10 +218,33 @@ impl Program {
                 (_, Some(input)) => steps[*input].stage,
             };
             let (inputs, width, closes) = (operator.inputs.clone(), operator.columns.len(), operator.kind.closes());
-            let (action, sort_columns) = (action(plan, operator, functions, &checks)?, sort_columns(plan, operator));
+            let (action, sort_columns) = (compiler.action(operator)?, sort_columns(plan, operator));
             steps.push(Step { action, inputs, consumer, width, stage, closes, sort_columns });
         }
-        Ok(Self { steps, scans, checks })
+        // The rows of a pull query enter after the filters that their scan applies.
+        for (input, scans) in scans.iter_mut().enumerate().filter(|_| plan.is_batch()) {
+            plan.applied_filters(input).last().into_iter().for_each(|last| scans[0].0 = *last);
+        }
+        let has_limits = steps.iter().any(|step| matches!(step.action, Action::Number(Some(_))));
+        let result = &plan.operators.last().ok_or_else(invalid)?.columns;
+        let order = plan.order.iter().map(|(index, order)| SortKey::new(*index, *order, &result[*index].1)).collect();
+        Ok(Self { steps, scans, checks: compiler.checks, has_limits, order })
+    }
+
+    /// The result of a plan that [is row-wise](Plan::is_row_wise) for one row, if it has one.
+    pub(crate) fn apply(&self, mut row: Row) -> Result<Option<Row>, String> {
+        let mut errors = Vec::new();
+        for step in &self.steps {
+            match &step.action {
+                Action::Filter(condition) if !holds(condition, &row, 1, &mut errors) => break,
+                Action::Project(computed) => row = project(computed, &row, 1, &mut errors),
+                Action::Return(columns) if errors.is_empty() => {
+                    return Ok(Some(columns.iter().map(|at| row[*at].clone()).collect()));
+                }
+                _ => {}
+            }
+        }
+        errors.into_iter().next().map_or(Ok(None), |(message, _)| Err(message))
     }
 
     /// Whether any operator of a stage releases its state by the watermark.
@@ -185,131 +253,207 @@ impl Program {
     }
 }
 
-fn action(plan: &Plan, operator: &plan::Operator, functions: &Registry, checks: &Arc<ValueChecks>) -> Result<Action> {
-    let of_input = |side: usize| operator.inputs.get(side).map(|input| &plan.operators[*input]);
-    let input = of_input(0).map_or(&[][..], |input| &input.columns);
-    let compiled = |sql: &Sql, columns: &[Column]| compile(&sql.0, &Checked(Columns(columns), checks), functions);
-    let shared = |operator: Arc<dyn Operator>| Action::Operator(operator);
-    Ok(match &operator.kind {
-        Kind::Scan { input, .. } => Action::Scan(Some(*input)),
-        Kind::Empty => Action::Scan(None),
-        Kind::Union => Action::Union,
-        Kind::Consolidate => Action::Consolidate,
-        Kind::Filter(condition) => Action::Filter(compiled(condition, input)?),
-        Kind::AtMostOne(count) => Action::AtMostOne(position(input, count)?),
-        Kind::Project(computed) => {
-            let scale =
-                |column: &Column| if let SqlType::Decimal { scale, .. } = column.1 { Some(scale.into()) } else { None };
-            let all =
-                computed.iter().zip(&operator.columns).map(|(sql, column)| Ok((compiled(sql, input)?, scale(column))));
-            Action::Project(all.collect::<Result<_>>()?)
-        }
-        Kind::Hop { time, size_ms, slide_ms } => {
-            let hop = Hop { time: position(input, time)?, size_ms: *size_ms, slide_ms: *slide_ms };
-            if size_ms == slide_ms { Action::Tumble(hop) } else { shared(Arc::new(hop)) }
-        }
-        Kind::Exchange { keys, stage, .. } => Action::Exchange { keys: positions(input, keys)?, stage: *stage },
-        Kind::Latest { keys } => shared(Arc::new(Latest { keys: positions(input, keys)? })),
-        Kind::Combine(aggregate) => Action::Combine(Arc::new(grouping(aggregate, input, checks)?)),
-        Kind::Aggregate(aggregate) => {
-            let below = std::iter::successors(of_input(0), |one| Some(&plan.operators[*one.inputs.first()?]));
-            let rows = below.skip_while(|one| !matches!(one.kind, Kind::Combine(_))).nth(1).ok_or_else(invalid)?;
-            let time = optional_time(input, aggregate.closing.as_ref())?;
-            shared(Arc::new(Aggregate { time, ..grouping(aggregate, &rows.columns, checks)? }))
-        }
-        Kind::Session { time, partition, gap_ms, closing } => {
-            let (kept, bounds) = operator.columns.split_last_chunk::<2>().ok_or_else(invalid)?;
-            shared(Arc::new(Session {
-                partition: positions(input, partition)?,
-                time: position(input, time)?,
-                gap_ms: *gap_ms,
-                kept: kept.iter().map(|column| position(input, &column.0)).collect::<Result<_>>()?,
-                model: if bounds[0].1 == SqlType::Timestamp { Value::Timestamp(0) } else { Value::Bigint(0) },
-                closing: optional_time(input, closing.as_ref())?,
-            }))
-        }
-        Kind::Join(join) => {
-            let sides = [input, &of_input(1).ok_or_else(invalid)?.columns];
-            let keys =
-                |side: usize| join.keys.iter().map(|pair| position(sides[side], &pair[side])).collect::<Result<_>>();
-            let time = join.time.as_ref().map(|range| {
-                Ok::<_, StatementError>((
-                    [time_column(sides[0], &range.columns[0])?, time_column(sides[1], &range.columns[1])?],
-                    range.clone(),
-                ))
-            });
-            shared(Arc::new(Join {
-                kind: join.kind,
-                keys: [keys(0)?, keys(1)?],
-                widths: sides.map(<[Column]>::len),
-                conditions: join
-                    .conditions
-                    .iter()
-                    .map(|sql| compiled(sql, &sides.concat()))
-                    .collect::<Result<_, _>>()?,
-                time: time.transpose()?,
-            }))
-        }
-        Kind::Over(over) => {
-            shared(Arc::new(window(over, input, of_input(0).is_some_and(|input| input.is_append_only), checks)?))
-        }
-        Kind::First(over) => {
-            let Over { partition, order, time, .. } = window(over, input, true, checks)?;
-            shared(Arc::new(First { partition, order, time }))
-        }
-        Kind::Output { columns, key } => {
-            let columns = positions(input, columns)?;
-            let (key, is_ordered) = match key {
-                OutputKey::None => return Ok(Action::Return(columns)),
-                OutputKey::Sequence => return Ok(Action::Append(columns)),
-                OutputKey::Ordered(key) => (Some(positions(input, key)?), true),
-                OutputKey::Unique(key) => (Some(positions(input, key)?), false),
-                OutputKey::Hash => (None, false),
-            };
-            shared(Arc::new(Output { columns, key, is_ordered }))
-        }
-    })
-}
-
-fn grouping(aggregate: &plan::Aggregate, input: &[Column], checks: &Arc<ValueChecks>) -> Result<Aggregate> {
-    let (mut calls, has_retractions) = (Vec::new(), aggregate.has_retractions);
-    for call in &aggregate.calls {
-        let aggregator = aggregator(input, call, checks)?;
-        let has_values = call.is_distinct || has_retractions && aggregator.has_extreme();
-        calls.push((aggregator, has_values));
-    }
-    Ok(Aggregate {
-        keys: positions(input, &aggregate.keys)?,
-        key_positions: (0..aggregate.keys.len()).collect(),
-        calls,
-        has_retractions,
-        time: None,
-    })
-}
-
-fn window(over: &plan::Over, input: &[Column], is_append_only: bool, checks: &Arc<ValueChecks>) -> Result<Over> {
-    let function = |function: &WindowFunction| {
-        Ok(match function {
-            WindowFunction::RowNumber => over::Function::RowNumber,
-            WindowFunction::Rank => over::Function::Rank,
-            WindowFunction::DenseRank => over::Function::DenseRank,
-            WindowFunction::Offset { column, offset, default } => over::Function::Offset {
-                column: position(input, column)?,
-                offset: *offset,
-                default: default.as_ref().map(|id| position(input, id)).transpose()?,
-            },
-            WindowFunction::Aggregate(call, frame) => {
-                over::Function::Aggregate(aggregator(input, call, checks)?, *frame)
+impl Compiler<'_> {
+    fn action(&self, operator: &plan::Operator) -> Result<Action> {
+        let Self { plan, functions, checks, .. } = self;
+        let of_input = |side: usize| operator.inputs.get(side).map(|input| &plan.operators[*input]);
+        let input = of_input(0).map_or(&[][..], |input| &input.columns);
+        let compiled = |sql: &Sql, columns: &[Column]| compile(&sql.0, &Checked(Columns(columns), checks), functions);
+        let shared = |operator: Arc<dyn Operator>| Action::Operator(operator);
+        Ok(match &operator.kind {
+            Kind::Scan { input, .. } => Action::Scan(Some(*input)),
+            Kind::Empty => Action::Scan(None),
+            Kind::Union => Action::Union,
+            Kind::Consolidate => Action::Consolidate,
+            Kind::Filter(condition) => Action::Filter(compiled(condition, input)?),
+            Kind::AtMostOne(count) => Action::AtMostOne(position(input, count)?),
+            Kind::Project(computed) => {
+                let scale = |column: &Column| {
+                    if let SqlType::Decimal { scale, .. } = column.1 { Some(scale.into()) } else { None }
+                };
+                let (mut all, mut is_named) = (Vec::new(), vec![false; input.len()]);
+                for (sql, column) in computed.iter().zip(&operator.columns) {
+                    let mut expression = compiled(sql, input)?;
+                    // A copy counts toward the size of its row.
+                    if expression.column().is_some_and(|at| std::mem::replace(&mut is_named[at], true))
+                        && !plan.is_version_1
+                    {
+                        expression.count_as_copy();
+                    }
+                    all.push((expression, scale(column)));
+                }
+                Action::Project(all)
+            }
+            Kind::Hop { time, size_ms, slide_ms } => {
+                let hop = Hop { time: position(input, time)?, size_ms: *size_ms, slide_ms: *slide_ms };
+                if size_ms == slide_ms { Action::Tumble(hop) } else { shared(Arc::new(hop)) }
+            }
+            Kind::Exchange { keys, stage, .. } => Action::Exchange { keys: positions(input, keys)?, stage: *stage },
+            Kind::Latest { keys } => shared(Arc::new(Latest { keys: positions(input, keys)? })),
+            Kind::Combine(aggregate) => Action::Combine(Arc::new(self.grouping(aggregate, input, &[])?)),
+            Kind::Group(aggregate) => Action::Group(Arc::new(self.grouping(aggregate, input, &operator.columns)?)),
+            Kind::Number(limit) => Action::Number(*limit),
+            Kind::Unnest { sets, has_ordinality } => {
+                let elements = |set: &Set| {
+                    Ok(match set {
+                        Set::Function(call) => {
+                            Elements::Array(compile_table_function(&call.0, &Columns(input), functions)?)
+                        }
+                        Set::Series(all) => {
+                            Elements::Series(all.iter().map(|sql| compiled(sql, input)).collect::<Result<_, _>>()?)
+                        }
+                    })
+                };
+                let kept = operator.columns.iter().filter_map(|column| position(input, &column.0).ok()).collect();
+                shared(Arc::new(Unnest {
+                    kept,
+                    sets: sets.iter().map(elements).collect::<Result<_>>()?,
+                    has_ordinality: *has_ordinality,
+                }))
+            }
+            Kind::Aggregate(aggregate) => {
+                let below = std::iter::successors(of_input(0), |one| Some(&plan.operators[*one.inputs.first()?]));
+                let rows = below.skip_while(|one| !matches!(one.kind, Kind::Combine(_))).nth(1).ok_or_else(invalid)?;
+                let time = optional_time(input, aggregate.closing.as_ref())?;
+                shared(Arc::new(Aggregate { time, ..self.grouping(aggregate, &rows.columns, &operator.columns)? }))
+            }
+            Kind::Session { time, partition, gap_ms, closing } => {
+                let (kept, bounds) = operator.columns.split_last_chunk::<2>().ok_or_else(invalid)?;
+                shared(Arc::new(Session {
+                    partition: positions(input, partition)?,
+                    time: position(input, time)?,
+                    gap_ms: *gap_ms,
+                    kept: kept.iter().map(|column| position(input, &column.0)).collect::<Result<_>>()?,
+                    model: match bounds[0].1 {
+                        SqlType::Bigint => Value::Bigint(0),
+                        SqlType::Timestamp => Value::Timestamp(0),
+                        _ => Value::Micros(0),
+                    },
+                    closing: optional_time(input, closing.as_ref())?,
+                }))
+            }
+            Kind::Join(join) => {
+                let sides = [input, &of_input(1).ok_or_else(invalid)?.columns];
+                let keys = |side: usize| {
+                    join.keys.iter().map(|pair| position(sides[side], &pair[side])).collect::<Result<_>>()
+                };
+                let time = join.time.as_ref().map(|range| {
+                    Ok::<_, StatementError>((
+                        [time_column(sides[0], &range.columns[0])?, time_column(sides[1], &range.columns[1])?],
+                        range.clone(),
+                    ))
+                });
+                shared(Arc::new(Join {
+                    kind: join.kind,
+                    keys: [keys(0)?, keys(1)?],
+                    widths: sides.map(<[Column]>::len),
+                    conditions: join
+                        .conditions
+                        .iter()
+                        .map(|sql| compiled(sql, &sides.concat()))
+                        .collect::<Result<_, _>>()?,
+                    time: time.transpose()?,
+                }))
+            }
+            Kind::Over(over) => shared(Arc::new(self.window(
+                over,
+                input,
+                &operator.columns,
+                of_input(0).is_some_and(|input| input.is_append_only),
+            )?)),
+            Kind::First(over) => {
+                let Over { partition, order, time, .. } = self.window(over, input, &operator.columns, true)?;
+                shared(Arc::new(First { partition, order, time }))
+            }
+            Kind::Output { columns, key } => {
+                let columns = positions(input, columns)?;
+                let (key, is_ordered) = match key {
+                    OutputKey::None => return Ok(Action::Return(columns)),
+                    OutputKey::Sequence => return Ok(Action::Append(columns)),
+                    OutputKey::Ordered(key) => (Some(positions(input, key)?), true),
+                    OutputKey::Unique(key) => (Some(positions(input, key)?), false),
+                    OutputKey::Hash => (None, false),
+                };
+                shared(Arc::new(Output { columns, key, is_ordered }))
             }
         })
-    };
-    Ok(Over {
-        partition: positions(input, &over.partition)?,
-        order: over.order.iter().map(|(id, order)| Ok((position(input, id)?, *order))).collect::<Result<_>>()?,
-        functions: over.functions.iter().map(function).collect::<Result<_>>()?,
-        width: input.len(),
-        limit: over.limit,
-        is_append_only,
-        time: optional_time(input, over.closing.as_ref())?,
-    })
+    }
+
+    /// `output` has the columns of the results at its end, unless the operator computes none.
+    fn grouping(&self, aggregate: &plan::Aggregate, input: &[Column], output: &[Column]) -> Result<Aggregate> {
+        let (mut calls, has_retractions) = (Vec::new(), aggregate.has_retractions);
+        for (index, call) in aggregate.calls.iter().enumerate() {
+            let has_values =
+                call.is_distinct || call.function.needs_values() || has_retractions && call.function.is_extreme();
+            calls.push((self.aggregator(call, input, output.get(aggregate.keys.len() + index))?, has_values));
+        }
+        let (keys, key_positions) = (positions(input, &aggregate.keys)?, (0..aggregate.keys.len()).collect());
+        Ok(Aggregate { keys, key_positions, calls, has_retractions, time: None })
+    }
+
+    fn aggregator(&self, call: &Call, input: &[Column], result: Option<&Column>) -> Result<Aggregator> {
+        let ids = call.argument.iter().map(|argument| &argument.0).chain(&call.others);
+        let arguments = ids.map(|id| position(input, id)).collect::<Result<Vec<_>>>()?;
+        let (mut types, mut constants) = (Vec::from_iter(arguments.iter().map(|at| input[*at].1.clone())), Vec::new());
+        for Sql(constant) in &call.constants {
+            let compiled = compile(constant, &Columns(&[]), self.functions)?;
+            types.push(compiled.sql_type().cloned().unwrap_or(SqlType::String));
+            constants.push(compiled.evaluate(&[])?);
+        }
+        let registered = match &call.function {
+            Function::Registered(name) => {
+                Some(registered_aggregate(name, &types, &constants, self.functions, self.properties)?)
+            }
+            _ => None,
+        };
+        let input_type = types.into_iter().next().unwrap_or(SqlType::Bigint);
+        let orders_text = matches!(call.function, Function::Min | Function::Max) && input_type == SqlType::String;
+        Ok(Aggregator {
+            function: call.function.clone(),
+            filter: call.filter.as_ref().map(|id| position(input, id)).transpose()?,
+            order: sort_keys(input, &call.order)?,
+            is_distinct: call.is_distinct,
+            result_type: result.map_or(SqlType::Bigint, |result| result.1.clone()),
+            allows_overflow: self.functions.rules() != Rules::Standard,
+            checks: orders_text.then(|| Arc::clone(&self.checks)),
+            arguments,
+            input_type,
+            constants,
+            registered,
+        })
+    }
+
+    fn window(&self, over: &plan::Over, input: &[Column], output: &[Column], is_append_only: bool) -> Result<Over> {
+        let function = |(index, function): (usize, &WindowFunction)| {
+            Ok(match function {
+                WindowFunction::RowNumber => over::Function::RowNumber,
+                WindowFunction::Rank => over::Function::Rank,
+                WindowFunction::DenseRank => over::Function::DenseRank,
+                WindowFunction::PercentRank => over::Function::PercentRank,
+                WindowFunction::CumeDist => over::Function::CumeDist,
+                WindowFunction::Ntile(buckets) => over::Function::Ntile(*buckets),
+                WindowFunction::Offset { column, offset, default } => over::Function::Offset {
+                    column: position(input, column)?,
+                    offset: *offset,
+                    default: default.as_ref().map(|id| position(input, id)).transpose()?,
+                },
+                WindowFunction::Value { column, position: at, frame } => {
+                    over::Function::Value { column: position(input, column)?, position: *at, frame: *frame }
+                }
+                WindowFunction::Aggregate(call, frame) => {
+                    over::Function::Aggregate(self.aggregator(call, input, output.get(input.len() + index))?, *frame)
+                }
+            })
+        };
+        Ok(Over {
+            partition: positions(input, &over.partition)?,
+            order: sort_keys(input, &over.order)?,
+            functions: over.functions.iter().enumerate().map(function).collect::<Result<_>>()?,
+            width: input.len(),
+            limit: over.limit,
+            is_append_only,
+            time: optional_time(input, over.closing.as_ref())?,
+            reads_partitions: over.reads_partitions(),
+        })
+    }
 }

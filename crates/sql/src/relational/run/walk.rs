@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::accumulator::{Accumulator, Aggregator};
-use super::encoding::{Reader, after, put_int, put_row};
+use super::encoding::{Reader, after, is_identical, put_int, put_row};
 use super::operator::{BATCH_BYTES, BATCH_ROWS, Context, Marks, Produced};
 use super::over::{Function, Mark, Over, Start, Stored, TIE_BYTES, limit_key};
 use super::state::{Entry, State};
@@ -48,6 +48,18 @@ pub(super) struct Walk<'w> {
     /// The state is read during the walk, so it is written afterward.
     writes: Vec<(Bytes, Option<Vec<u8>>)>,
     out: &'w mut Produced,
+    /// For each function, what a sliding `MIN` or `MAX` has read to find its next extreme.
+    candidates: Vec<Candidates>,
+    /// The number of rows that were read for these.
+    searched: usize,
+}
+
+/// The values of a range that become the extreme as its start moves on, each with its key.
+#[derive(Default)]
+struct Candidates {
+    values: VecDeque<(Bytes, Value)>,
+    /// The end of the range.
+    end: Vec<u8>,
 }
 
 impl Near {
@@ -91,9 +103,12 @@ impl Walk<'_> {
     pub(super) fn run(over: &Over, from: &[u8], mark: Mark, context: &mut Context<'_>) -> Result<()> {
         let prefix = from.get(..mark.prefix).unwrap_or_default();
         let (state, out) = (&context.state, &mut *context.out);
+        let (near, writes, candidates) =
+            (VecDeque::new(), Vec::new(), over.functions.iter().map(|_| Candidates::default()).collect());
         let mut walk =
-            Walk { over, state, prefix, near: VecDeque::new(), near_bytes: 0, current: 0, writes: Vec::new(), out };
+            Walk { over, state, prefix, near, near_bytes: 0, current: 0, writes, out, candidates, searched: 0 };
         walk.walk(from, mark, context.marks)?;
+        walk.out.cost += walk.searched * TIE_BYTES;
         let writes = walk.writes;
         writes.iter().for_each(|(key, value)| context.state.put(key, value.as_deref(), true));
         Ok(())
@@ -148,7 +163,8 @@ impl Walk<'_> {
             }
             // A later batch must start after this mark, and get beyond the rows that it reads again.
             if *key > *from
-                && (step >= BATCH_ROWS + preceding + following || self.out.cost - cost >= BATCH_BYTES + self.near_bytes)
+                && (step >= BATCH_ROWS + preceding + following + self.searched
+                    || self.out.cost - cost >= BATCH_BYTES + self.near_bytes)
             {
                 mark.start = if is_beyond { Start::BeyondLimit } else { Start::Continued };
                 marks.insert(key.to_vec(), mark.bytes());
@@ -202,7 +218,7 @@ impl Walk<'_> {
         if is_changed {
             let old = self.over.emitted(&stored)?;
             let new = computed.map(|computed| [&near.row[..], &computed.results[..]].concat());
-            if old != new {
+            if !is_identical(old.as_deref(), new.as_deref()) {
                 self.out.changes.extend(old.map(|old| (old, -1)).into_iter().chain(new.map(|new| (new, 1))));
             }
         }
@@ -220,8 +236,8 @@ impl Walk<'_> {
     }
 
     fn compute(&mut self, previous: Option<&Computed>) -> Result<Computed> {
-        let (over, current) = (self.over, &self.near[self.current]);
-        let is_peer = self.at(-1).is_some_and(|before| before.peers() == current.peers());
+        let over = self.over;
+        let is_peer = self.at(-1).is_some_and(|before| before.peers() == self.near[self.current].peers());
         let has_position =
             over.functions.iter().any(|function| matches!(function, Function::RowNumber | Function::Rank));
         let position = if has_position { previous.map_or(0, |previous| previous.position) + 1 } else { 0 };
@@ -235,15 +251,20 @@ impl Walk<'_> {
                 (Function::DenseRank, _) => Value::Bigint(1),
                 (Function::Offset { column, offset, default }, _) => match (self.at(*offset), default) {
                     (Some(other), _) => other.row[*column].clone(),
-                    (None, default) => default.map_or(Value::Null, |default| current.row[default].clone()),
+                    (None, default) => {
+                        default.map_or(Value::Null, |default| self.near[self.current].row[default].clone())
+                    }
                 },
                 (Function::Aggregate(call, frame), _) => {
-                    state =
-                        self.accumulate(call, *frame, previous.map(|previous| &previous.accumulators[index]), is_peer)?;
+                    let previous = previous.map(|previous| &previous.accumulators[index]);
+                    state = self.accumulate((index, call, *frame), previous, is_peer)?;
                     call.result(&state, 0).unwrap_or_else(|error| {
                         errors.push((error, 1));
                         Value::Null
                     })
+                }
+                (Function::Value { .. } | Function::Ntile(_) | Function::PercentRank | Function::CumeDist, _) => {
+                    Value::Null
                 }
             });
             computed.accumulators.push(state);
@@ -254,32 +275,33 @@ impl Walk<'_> {
 
     /// The accumulator of the current row's frame, given that of the row before it.
     fn accumulate(
-        &self,
-        call: &Aggregator,
-        frame: Frame,
+        &mut self,
+        (index, call, frame): (usize, &Aggregator, Frame),
         previous: Option<&Accumulator>,
         is_peer: bool,
     ) -> Result<Accumulator> {
-        let (mut state, current) =
-            (previous.filter(|_| is_carried(frame)).cloned().unwrap_or_default(), &self.near[self.current]);
+        let mut state = previous.filter(|_| is_carried(frame)).cloned().unwrap_or_default();
         match frame {
-            Frame::Partition if previous.is_some() => {}
-            Frame::Partition => _ = self.add_range(call, &mut state, self.prefix, &after(self.prefix), 1)?,
+            Frame::Partition | Frame::General { .. } if previous.is_some() => {}
+            Frame::Partition | Frame::General { .. } => {
+                _ = self.add_range(call, &mut state, self.prefix, &after(self.prefix), 1)?
+            }
             Frame::Rows { start, end } => {
                 let first = start.unwrap_or(if previous.is_some() { end } else { end.min(0) });
                 (first..=end)
                     .filter_map(|offset| self.at(offset))
-                    .for_each(|near| call.add(&mut state, call.argument(&near.row), 1));
+                    .for_each(|near| call.add_row(&mut state, &near.row, 1));
             }
             Frame::Range { .. } if is_peer => {}
             Frame::Range { preceding } => {
                 if let Some(distance) = preceding {
-                    self.slide(call, &mut state, distance)?;
+                    self.slide((index, call), &mut state, distance)?;
                 }
+                let current = &self.near[self.current];
                 if self.at(1).is_some_and(|next| next.peers() == current.peers()) {
                     self.add_range(call, &mut state, current.peers(), &after(current.peers()), 1)?;
                 } else {
-                    call.add(&mut state, call.argument(&current.row), 1);
+                    call.add_row(&mut state, &current.row, 1);
                 }
             }
         }
@@ -287,7 +309,7 @@ impl Walk<'_> {
     }
 
     /// Removes the rows that are in the range of the previous row, but not in that of the current one.
-    fn slide(&self, call: &Aggregator, state: &mut Accumulator, distance: i64) -> Result<()> {
+    fn slide(&mut self, (index, call): (usize, &Aggregator), state: &mut Accumulator, distance: i64) -> Result<()> {
         let start_of = |near: &Near| self.over.moved(self.prefix, &near.row, -distance);
         let current = &self.near[self.current];
         // A null is in the range of other nulls only.
@@ -295,10 +317,24 @@ impl Walk<'_> {
             *state = Accumulator::default();
             return Ok(());
         };
-        if self.add_range(call, state, &old, &new, -1)? {
-            *state = Accumulator::default();
-            self.add_range(call, state, &new, current.peers(), 1)?;
+        if !self.add_range(call, state, &old, &new, -1)? {
+            return Ok(());
         }
+        // Each row is read at most once in a walk, however often the extreme leaves the frame.
+        let Candidates { values, end } = &mut self.candidates[index];
+        for entry in self.state.scan(end.as_slice().max(new.as_slice()), current.peers()) {
+            let (key, value) = entry?;
+            let row = Reader(Stored::read(&value)?.row).row(self.over.width)?;
+            let value = call.argument(&row);
+            if !value.is_null() {
+                while values.pop_back_if(|(_, known)| call.is_better(value, known)).is_some() {}
+                values.push_back((key, value.clone()));
+            }
+            self.searched += 1;
+        }
+        *end = current.peers().to_vec();
+        while values.pop_front_if(|(key, _)| **key < *new).is_some() {}
+        state.set_extreme(values.front().map_or(Value::Null, |(_, value)| value.clone()));
         Ok(())
     }
 
@@ -311,14 +347,13 @@ impl Walk<'_> {
         to: &[u8],
         weight: i64,
     ) -> Result<bool> {
+        let mut is_lost = false;
         for entry in self.state.scan(from, to) {
-            let row = Reader(Stored::read(&entry?.1)?.row).row(call.argument.map_or(0, |index| index + 1))?;
+            let row = Reader(Stored::read(&entry?.1)?.row).row(call.width())?;
             let value = call.argument(&row);
-            if weight < 0 && !value.is_null() && *value == state.extreme {
-                return Ok(true);
-            }
+            is_lost |= weight < 0 && !value.is_null() && value == state.extreme();
             call.add(state, value, weight);
         }
-        Ok(false)
+        Ok(is_lost)
     }
 }

@@ -6,11 +6,21 @@ use super::simulation::{Event, Random, Simulation, pull};
 /// The event time that each round of a history covers, which is also how far its records are out of order.
 const ROUND_MS: i64 = 12;
 
-const QUERIES: &[&str] = &[
+pub(super) const QUERIES: &[&str] = &[
     "SELECT k, v FROM s WHERE v > 1",
     "SELECT k, v FROM t",
     "SELECT k, v FROM s UNION ALL SELECT k, v FROM t",
     "SELECT k FROM s UNION SELECT v FROM t",
+    "SELECT k FROM s EXCEPT ALL SELECT v FROM t INTERSECT SELECT k FROM t",
+    "SELECT k, v, COUNT(*) n, GROUPING(k, v) g FROM t GROUP BY ROLLUP (k, v)",
+    "SELECT DISTINCT ON (k) k, id FROM t ORDER BY k, v DESC, id",
+    "SELECT k, STRING_AGG(v::TEXT, ',' ORDER BY id) a, BOOL_OR(v > 2) b, MEDIAN(v) c, VAR_SAMP(v) d FROM t GROUP BY k",
+    "SELECT k, e FROM (SELECT k, ARRAY_AGG(v ORDER BY id) a FROM t GROUP BY k) g, UNNEST(a) e",
+    "SELECT a.id, l.v FROM t a, LATERAL (SELECT v FROM t b WHERE b.k > a.k ORDER BY v, id LIMIT 2) l",
+    "SELECT id, (SELECT b.v FROM t b WHERE b.k <= a.k ORDER BY b.id DESC LIMIT 1) w FROM t a",
+    "SELECT id, x FROM t JOIN (VALUES (1, 'a'), (2, 'b')) c (k, x) ON t.k IS NOT DISTINCT FROM c.k",
+    "SELECT id, NTILE(3) OVER w a, LAST_VALUE(v) OVER (w ROWS 2 PRECEDING) b FROM t WINDOW w AS (ORDER BY id)",
+    "SELECT id, MIN(v) OVER (ORDER BY k RANGE BETWEEN 1 PRECEDING AND 1 FOLLOWING) low FROM t",
     "SELECT COUNT(*) n, SUM(v) total, MIN(v) low, MAX(v) high, COUNT(DISTINCT k) kinds FROM t",
     "SELECT k, AVG(v) mean, MAX(v) high, SUM(DISTINCT v) total, COUNT(*) FILTER (WHERE v > 2) n FROM t GROUP BY k",
     "SELECT n, COUNT(*) m FROM (SELECT k, COUNT(DISTINCT v) n FROM s GROUP BY k HAVING COUNT(*) > 1) g GROUP BY n",
@@ -43,7 +53,8 @@ const WITH_TIME: &[&str] = &[
     "SELECT window_end, MAX(v) n FROM HOP(s, ts, INTERVAL '2' MILLISECOND, INTERVAL '6' MILLISECOND) GROUP BY window_end",
     "SELECT k, window_end, COUNT(*) n FROM SESSION(s PARTITION BY k, ts, INTERVAL '3' MILLISECOND) GROUP BY k, window_end",
     "SELECT s.ts, r.ts later FROM s JOIN r ON s.k = r.k AND r.ts BETWEEN s.ts AND s.ts + 7",
-    "SELECT s.ts, COUNT(r.v) n FROM s LEFT JOIN r ON s.k = r.k AND r.ts BETWEEN s.ts - 2 AND s.ts + 9 GROUP BY s.ts",
+    "SELECT window_end, COUNT(v) n FROM TUMBLE((SELECT s.ts, r.v FROM s LEFT JOIN r
+     ON s.k = r.k AND r.ts BETWEEN s.ts - 2 AND s.ts + 9), ts, INTERVAL '1' MILLISECOND) GROUP BY window_end",
     "SELECT window_start, k, v FROM TUMBLE(s, ts, INTERVAL '5' MILLISECOND)
      QUALIFY ROW_NUMBER() OVER (PARTITION BY window_start, k ORDER BY v) = 1",
     "SELECT window_start, COUNT(*) n FROM (SELECT window_start, RANK() OVER (PARTITION BY window_start ORDER BY v) place
@@ -99,11 +110,13 @@ fn the_clock_releases_all_state_without_changing_the_result() {
 }
 
 #[test]
-fn deleting_all_rows_of_the_table_leaves_no_state() {
+fn deleting_all_rows_of_the_table_leaves_only_their_tombstones() {
     let has_only_the_table = |query: &&&str| Planned::view(query).inputs == ["T"];
     for query in QUERIES.iter().filter(has_only_the_table) {
         let (mut view, mut empty) = (run(query, 1), Simulation::new(Planned::view(query), 1));
-        view.write(&Vec::from_iter((0..10).map(|id| Event { source: "T", id, is_deleted: true, ..Event::default() })));
+        let tombstones =
+            Vec::from_iter((0..10).map(|id| Event { source: "T", id, is_deleted: true, ..Event::default() }));
+        [&mut view, &mut empty].into_iter().for_each(|one| one.write(&tombstones));
         [&mut view, &mut empty].into_iter().for_each(|one| one.catch_up(0));
         assert_eq!((view.rows(), view.entries()), (empty.rows(), empty.entries()), "{query}");
     }

@@ -1,16 +1,18 @@
-//! Tests of plans and operators without a cluster. `compat/queries/views` compares their results with DuckDB's.
+//! Tests of plans and operators without a cluster. `compat/queries/views` compares their results with PostgreSQL's.
 
 mod histories;
+mod mutations;
 mod plans;
 mod simulation;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use super::{Input, Plan, Program, Purpose, source_names};
+use super::{Input, Plan, Program, Purpose, references};
+use crate::ast::Statement;
 use crate::catalog::Catalog;
 use crate::functions::Registry;
-use crate::parser::{parse, parse_relational};
+use crate::parser::parse;
 use crate::planner::{Planner, Settings};
 
 const SOURCES: &str = "
@@ -37,10 +39,12 @@ struct Planned {
 
 impl Planned {
     fn new(query: &str, purpose: Purpose) -> Result<Self, String> {
-        let syntax = parse_relational(query, CATALOG.types()).map_err(|error| error.to_string())?;
-        let inputs = source_names(&syntax);
+        let parsed =
+            parse(&format!("{query};"), CATALOG.types(), &BTreeMap::new()).map_err(|error| error.to_string())?;
+        let Statement::Select(syntax) = &parsed[0].statement else { panic!("{query} is no standard query") };
+        let inputs = Vec::from_iter(references(syntax, &CATALOG).into_iter().map(|reference| reference.name));
         let sources = Vec::from_iter(inputs.iter().map(|name| Input::declared(CATALOG.source(name).unwrap())));
-        let plan = super::plan(&syntax, &sources, purpose, &FUNCTIONS).map_err(|error| error.to_string())?;
+        let plan = super::plan(syntax, &sources, &CATALOG, purpose, &FUNCTIONS).map_err(|error| error.to_string())?;
         Ok(Self { plan, inputs })
     }
 
@@ -49,6 +53,6 @@ impl Planned {
     }
 
     fn program(&self) -> Arc<Program> {
-        Arc::new(Program::new(&self.plan, self.inputs.len(), &FUNCTIONS).unwrap())
+        Arc::new(Program::new(&self.plan, self.inputs.len(), &FUNCTIONS, &BTreeMap::new()).unwrap())
     }
 }

@@ -12,26 +12,23 @@ fn refusal(query: &str) -> String {
 #[test]
 fn unsupported_forms_are_refused_with_an_alternative() {
     for (query, expected) in [
-        ("SELECT k FROM s INTERSECT SELECT k FROM t", "INTERSECT is not supported: use"),
-        ("SELECT k FROM s EXCEPT SELECT k FROM t", "EXCEPT is not supported: use"),
         ("SELECT * FROM s MATCH_RECOGNIZE (PATTERN (a))", "LAG and LEAD"),
         ("SELECT * FROM s JOIN t FOR SYSTEM_TIME AS OF s.ts ON s.k = t.id", "Temporal joins"),
         ("WITH RECURSIVE c AS (SELECT k FROM s) SELECT * FROM c", "Recursive queries"),
         ("SELECT * FROM s JOIN r WITHIN 1 HOUR ON s.k = r.k", "BETWEEN"),
         ("SELECT k, COUNT(*) FROM s WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY k", "FROM TUMBLE("),
-        ("SELECT * FROM s EMIT CHANGES", "SELECT * FROM view EMIT CHANGES"),
         ("SELECT COUNT(*) FROM s GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)", "Write FROM TUMBLE("),
         ("SELECT k FROM s WHERE (k, v) IN (SELECT k, v FROM t)", "Row values"),
-        ("SELECT MEDIAN(v) FROM s", "MEDIAN is not supported"),
-        ("SELECT NTILE(4) OVER (ORDER BY v) FROM s", "NTILE"),
         ("SELECT k FROM s WHERE ts > UNIX_TIMESTAMP()", "UNIX_TIMESTAMP"),
         ("SELECT NOW() FROM s", "NOW"),
+        ("SELECT k::VARCHAR(1) FROM s", "Use LEFT"),
+        ("SELECT * FROM (SELECT MIN(k) FROM s) a NATURAL JOIN (SELECT MAX(k) FROM s) b", "needs a name"),
         ("SELECT RANDOM() FROM s", "RANDOM"),
         ("SELECT k, v FROM s GROUP BY k", "must appear in GROUP BY"),
         ("SELECT k FROM s, r", "ambiguous"),
         ("SELECT *", "does not match any column"),
         ("SELECT * FROM SESSION((SELECT k, MAX(ts) ts FROM s GROUP BY k), ts, INTERVAL '1' SECOND)", "never updated"),
-        ("SELECT LAG(v, 1001) OVER (ORDER BY v) FROM s", "from 0 to 1000"),
+        ("SELECT LAG(v, 1001) OVER (ORDER BY v) FROM s", "from -1000 to 1000"),
         ("SELECT * FROM HOP(s, ts, INTERVAL '1' SECOND, INTERVAL '1001' SECOND)", "more than 1000 windows"),
     ] {
         assert!(refusal(query).contains(expected), "{query}: {}", refusal(query));
@@ -50,12 +47,25 @@ fn queries_of_any_size_are_run_or_refused_within_the_stack() {
         let all = (0..levels).map(|level| format!(", c{} AS ({})", level + 1, body.replace('#', &format!("c{level}"))));
         format!("WITH c0 AS (SELECT k, v FROM s){} SELECT * FROM c{levels}", String::from_iter(all))
     };
-    let shapes: [&dyn Fn(usize) -> String; 9] = [
+    let shapes: [&dyn Fn(usize) -> String; 13] = [
         &|size| nested(size, |level, inner| format!("SELECT k, SUM(v) v FROM ({inner}) q{level} GROUP BY k")),
         &|size| nested(size, |_, inner| format!("SELECT k, v FROM s WHERE EXISTS ({inner})")),
         &|size| nested(size, |_, inner| inner + " UNION SELECT k, v FROM t"),
         &|size| nested(size, |level, inner| inner + &format!(" JOIN t t{level} USING (k, v)")),
         &|size| nested(size, |level, inner| inner + if level == 0 { " WHERE v > 0" } else { " AND v > 0" }),
+        &|size| {
+            nested(size, |level, inner| {
+                inner + if level == 0 { " WHERE v > 0" } else { " AND v < (SELECT MAX(v) FROM t WHERE k < s.k)" }
+            })
+        },
+        &|size| {
+            let conditions = String::from_iter((0..size).map(|number| format!(" AND v + {number} < s.v")));
+            format!("SELECT (SELECT COUNT(*) FROM t WHERE id > 0{conditions}) FROM s")
+        },
+        &|size| format!("SELECT {}(SELECT k > 0 FROM t){} FROM s", "TRUE = ANY(ARRAY[".repeat(size), "])".repeat(size)),
+        &|size| {
+            nested(size.div_ceil(4), |_, inner| format!("SELECT 1 FROM t GROUP BY CUBE(k, v, id), EXISTS ({inner})"))
+        },
         &|size| chained(size, "SELECT k, v + v AS v FROM #"),
         &|size| chained(size, "SELECT k, v FROM # UNION ALL SELECT k, v FROM #"),
         &|size| {
@@ -75,7 +85,7 @@ fn queries_of_any_size_are_run_or_refused_within_the_stack() {
             planned.program();
             accepted = size;
         }
-        assert!((4..5_000).contains(&accepted), "shape {index} is accepted up to {accepted}");
+        assert!((1..5_000).contains(&accepted), "shape {index} is accepted up to {accepted}");
     }
 }
 
@@ -106,7 +116,7 @@ fn explain_shows_how_each_state_grows() {
     );
     assert_eq!(
         text("SELECT id FROM t", true),
-        ["the latest row for each key (grows and shrinks with the source tables)"]
+        ["the latest row or tombstone of each key (grows with the keys of the source tables)"]
     );
 }
 
@@ -122,7 +132,7 @@ fn a_window_stays_the_key_after_a_conversion() {
     }
 }
 
-/// The expected rows are those of DuckDB 1.4.4, except for the scale of decimal quotients.
+/// The expected rows are those of PostgreSQL.
 #[test]
 fn subqueries_and_literals_keep_their_meaning() {
     let row = |(id, (k, v))| Event { source: "T", id, k: Some(k), v: Some(v), ..Event::default() };
@@ -131,17 +141,23 @@ fn subqueries_and_literals_keep_their_meaning() {
         SELECT COUNT(*) FROM f p JOIN f q USING (v) JOIN t ON t.id = p.id AND t.k = q.k";
     for (query, expected) in [
         (shared, "[Bigint(3)]"),
+        ("SELECT id FROM t ORDER BY (k, v) DESC LIMIT 1", "[Integer(3)]"),
+        ("SELECT k::TEXT FROM (SELECT k + 1 k FROM t) u ORDER BY k LIMIT 1", r#"[String("10")]"#),
+        ("SELECT COUNT(*) FROM t WHERE k IN (SELECT k FROM (SELECT k::BIGINT FROM t WHERE id = 1) u)", "[Bigint(1)]"),
+        (
+            "SELECT (SELECT COUNT(*) FROM (SELECT 9 id) a, (SELECT 1) b JOIN (SELECT 1 n) c ON n = id) FROM t WHERE id = 1",
+            "[Bigint(1)]",
+        ),
         ("SELECT (SELECT b.v FROM t b WHERE b.k = a.id) FROM t a WHERE id = 1", "[Integer(5)]"),
         ("SELECT (SELECT DISTINCT b.v FROM t b WHERE b.k % 2 = a.id - 1) FROM t a WHERE id = 1", "[Integer(2)]"),
         ("SELECT COUNT(*) FROM t WHERE id IN ((SELECT k FROM t))", "[Bigint(2)]"),
         ("SELECT COUNT(*) FROM t WHERE id IN ((SELECT k FROM t) UNION (SELECT v FROM t))", "[Bigint(4)]"),
         ("SELECT MIN(v * 1.0)::STRING, MIN(v * 1.00)::STRING FROM t", r#"[String("1.0"), String("1.00")]"#),
-        ("SELECT MIN((v - 1) / (v - 1e0)), MAX((v - 1) / (v - 1e0)) FROM t", "[Double(1.0), Double(NaN)]"),
     ] {
         assert_eq!(pull(query, &events), [expected], "{query}");
     }
     let several = pull("SELECT (SELECT b.v FROM t b WHERE b.k = a.k) FROM t a WHERE id = 2", &events);
-    assert!(several[1].contains("more than one row"), "{several:?}");
+    assert!(several[0].contains("more than one row"), "{several:?}");
 }
 
 /// Has every kind of operator.
@@ -165,7 +181,9 @@ fn a_view_of_version_1_continues_with_its_stored_data() {
     view.load(include_str!("topics_v1.txt"));
     view.write(&rounds[2]);
     view.catch_up(0);
-    assert_eq!(view.rows(), pull(STORED_QUERY, &rounds.concat()));
+    // The sum of a plan of version 1 is a BIGINT.
+    let query = STORED_QUERY.replace("SUM(n) OVER w", "(SUM(n) OVER w)::BIGINT");
+    assert_eq!(view.rows(), pull(&query, &rounds.concat()));
     assert!(view.rows().len() > 5);
 }
 

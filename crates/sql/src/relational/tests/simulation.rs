@@ -11,9 +11,12 @@ use ottla_streams::BoxError;
 use ottla_streams::store::ByteEntries;
 use twox_hash::XxHash3_64;
 
-use super::{PULL, Planned};
-use crate::relational::run::{Dataflow, Effect, Host, NoStore, Program, Store, TaskPlace};
+use super::{FUNCTIONS, PULL, Planned};
+use crate::expression::{Scope, compile};
+use crate::relational::Batch;
+use crate::relational::run::{Dataflow, Effect, Host, Program, Store, TaskPlace};
 use crate::topology::Row;
+use crate::types::{Field, SqlType};
 use crate::value::Value;
 
 const PARTITIONS: i32 = 2;
@@ -52,7 +55,23 @@ impl Event {
     }
 }
 
+struct Fields(Vec<Field>);
+
+impl Scope for Fields {
+    fn column(&self, _: Option<&str>, name: &str) -> Option<(usize, SqlType)> {
+        self.0.iter().position(|field| field.name == name).map(|at| (at, self.0[at].sql_type.clone()))
+    }
+}
+
 impl Planned {
+    /// Whether a row meets the condition that a pull query leaves to its scan.
+    fn passes(&self, input: usize, row: &[Value]) -> bool {
+        let (fields, functions) = (Fields(self.plan.fields_of(input)), FUNCTIONS.with_rules(self.plan.rules()));
+        let holds =
+            |filter| compile(&filter, &fields, functions).unwrap().evaluate(row).unwrap() == Value::Boolean(true);
+        self.plan.reading(input).filter.is_none_or(holds)
+    }
+
     /// The input that reads an event, and its row.
     fn read(&self, event: &Event) -> Option<(usize, Row)> {
         let input = self.inputs.iter().position(|name| name == event.source)?;
@@ -60,34 +79,33 @@ impl Planned {
     }
 }
 
-/// The rows and errors of a pull query over the streams and the final rows of the table.
+/// The rows, or the error, of a pull query over the streams and the final rows of the table.
 pub(super) fn pull(query: &str, events: &[Event]) -> Vec<String> {
     let planned = Planned::new(query, PULL).unwrap();
     let (table, streams): (Vec<_>, Vec<_>) = events.iter().partition(|event| event.source == "T");
     let latest = BTreeMap::from_iter(table.into_iter().map(|event| (event.id, event)));
     let all = streams.into_iter().chain(latest.into_values().filter(|event| !event.is_deleted));
-    let (mut dataflow, mut weights) = (Dataflow::new(planned.program(), None), BTreeMap::<String, i64>::new());
-    let rows = Vec::from_iter(all.filter_map(|event| planned.read(event)));
-    let finish = |dataflow: &mut Dataflow| {
-        while dataflow.is_busy() {
-            dataflow.run(&NoStore).unwrap();
-        }
+    let rows = all.filter_map(|event| planned.read(event)).filter(|(input, row)| planned.passes(*input, row));
+    let (rows, mut batch) = (Vec::from_iter(rows), Batch::new(&planned.plan, planned.program()));
+    let settle = |batch: &mut Batch| {
+        while batch.work()? {}
+        Ok::<_, String>(())
     };
-    for input in [None].into_iter().chain((0..planned.inputs.len()).map(Some)) {
-        rows.iter().filter(|(own, _)| Some(*own) == input).for_each(|(own, row)| dataflow.add(*own, row.clone()));
-        finish(&mut dataflow);
-        dataflow.end_input(input);
-        finish(&mut dataflow);
+    let mut run = || {
+        for input in 0..planned.inputs.len() {
+            for (_, row) in rows.iter().filter(|(own, _)| *own == input) {
+                settle(&mut batch).and_then(|()| batch.add(input, &mut row.clone()))?;
+            }
+            settle(&mut batch).map(|()| batch.end_input(input))?;
+        }
+        settle(&mut batch).and_then(|()| batch.finish()).and_then(|()| settle(&mut batch))
+    };
+    if let Err(error) = run() {
+        return vec![error];
     }
-    for effect in dataflow.effects() {
-        let (row, weight) = match effect {
-            Effect::Change { row, weight } => (row[..planned.plan.names.len()].to_vec(), weight),
-            Effect::Error { message, weight } => (vec![Value::string(message)], weight),
-            _ => continue,
-        };
-        *weights.entry(format!("{row:?}")).or_default() += weight;
-    }
-    weights.into_iter().flat_map(|(row, weight)| std::iter::repeat_n(row, usize::try_from(weight).unwrap())).collect()
+    let mut result = Vec::from_iter(batch.take_rows().iter().map(|row| format!("{row:?}")));
+    result.sort();
+    result
 }
 
 #[derive(Clone)]
@@ -171,9 +189,9 @@ impl Task {
         if let Some(record) = self.input.get(self.position).filter(|_| !self.dataflow.is_busy()) {
             match record.clone() {
                 Record::Changes(value) => self.dataflow.receive(&value).unwrap(),
-                Record::Source(input, row) => {
+                Record::Source(input, mut row) => {
                     self.dataflow.set_origin(format_args!("{}-{}", self.place.partition, self.position));
-                    self.dataflow.add(input, row);
+                    self.dataflow.add(input, &mut row);
                 }
             }
             self.position += 1;

@@ -1,4 +1,4 @@
-//! The checks behind the warnings about a topic. Those of a key lookup are cached, because they cost more than it.
+//! The checks behind the warnings about a topic. Whether it is compacted is cached.
 
 use std::time::Duration;
 
@@ -7,30 +7,10 @@ use ottla_client::admin::{ConfigEntry, ConfigResource};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time::Instant;
 
-use super::snapshot::Snapshot;
 use super::stores::DELETED_ROWS;
 use crate::server::engine::Engine;
-use crate::server::fault::Fault;
 
 impl Engine {
-    /// Why a topic may have records that a lookup does not find, such as an open transaction.
-    pub(super) async fn explain_miss(&self, topic: &str) -> Result<Vec<Diagnostic>, Fault> {
-        let arrived = Instant::now();
-        if let Some(known) = self.topic_checks.misses.get(topic, arrived) {
-            return Ok(known);
-        }
-        let _place = self.readers.enter_briefly().await?;
-        // Another lookup may have made the check during the wait.
-        if let Some(known) = self.topic_checks.misses.get(topic, arrived) {
-            return Ok(known);
-        }
-        // The age of the outcome includes the time that the check takes.
-        let began = Instant::now();
-        let found = Snapshot::take(self.admin.cluster(), topic, self.budget.memory()).await?.warnings();
-        self.topic_checks.misses.put(topic, found.clone(), began);
-        Ok(found)
-    }
-
     /// The configuration of a topic, which is empty if the server may not read it.
     async fn topic_config(&self, topic: &str) -> Result<Vec<ConfigEntry>, Error> {
         let resource = ConfigResource::Topic(topic.to_owned());
@@ -49,6 +29,16 @@ impl Engine {
         let is_compacted = policy.is_some_and(|policy| policy.contains("compact"));
         self.topic_checks.is_compacted.put(topic, is_compacted, Instant::now());
         Some(is_compacted)
+    }
+
+    /// Whether retention never deletes records of a topic. `None` if the brokers do not respond.
+    pub(in crate::server) async fn is_only_compacted(&self, topic: &str) -> Option<bool> {
+        let entries = self.topic_config(topic).await.ok()?;
+        Some(
+            entries.iter().any(|entry| {
+                entry.name == "cleanup.policy" && entry.value.as_deref().map(str::trim) == Some("compact")
+            }),
+        )
     }
 
     /// Warns if compaction may have removed the tombstone of a row that a scan of this duration had already read.
@@ -70,26 +60,15 @@ impl Engine {
             })
     }
 
-    /// Warns if a query reads only the latest records of a topic that is not compacted, or all records of one that is.
-    pub(super) async fn compaction_warning(&self, topic: &str, reads_latest: bool) -> Option<Diagnostic> {
-        let (code, message, remedy) = match (reads_latest, self.is_compacted(topic).await) {
-            (true, Some(false) | None) => (
-                "latest_records_only",
-                "Only the latest record of each key is read",
-                "Add ORDER BY ROWOFFSET to read all records",
-            ),
-            (false, None) => (
-                "superseded_records",
-                "The brokers did not report in time whether the topic is compacted, so it may contain superseded records",
-                "CREATE TABLE omits them",
-            ),
-            (false, Some(true)) => (
-                "superseded_records",
-                "The topic is compacted, and may still contain superseded records",
-                "CREATE TABLE omits them",
-            ),
-            _ => return None,
+    /// Warns if a query reads all records of a topic that is compacted.
+    pub(super) async fn compaction_warning(&self, topic: &str) -> Option<Diagnostic> {
+        let message = match self.is_compacted(topic).await {
+            Some(false) => return None,
+            Some(true) => "The topic is compacted, and may still contain superseded records",
+            None => {
+                "The brokers did not report in time whether the topic is compacted, so it may contain superseded records"
+            }
         };
-        Some(Diagnostic::warning(code, topic, message).with_remedy(remedy))
+        Some(Diagnostic::warning("superseded_records", topic, message).with_remedy("CREATE TABLE omits them"))
     }
 }

@@ -8,7 +8,7 @@ use ottla_schemas::SchemaType;
 
 use crate::ast::{ColumnDefinition, ColumnRole, CreateSource, Parsed, Properties, SourceKind, Statement};
 use crate::catalog::{Change, Source};
-use crate::formats::{Access, Format, FormatError, FormatName, MessageId, Part, ReaderSchema, Wrapping};
+use crate::formats::{Format, FormatError, FormatName, MessageId, Part, ReaderSchema, Wrapping};
 use crate::planner::{Planner, Settings};
 use crate::scan::{KEY, ROWKEY, Sample, VALUE};
 use crate::server::engine::Engine;
@@ -36,8 +36,7 @@ impl Engine {
     ) -> Result<(Source, Option<Arc<ReaderSchema>>), Fault> {
         let state = self.journal.state();
         let planner = Planner { catalog: &state.catalog, functions: &self.functions, settings, topics: None };
-        let access = Access::Scan(sample.message.as_ref());
-        let declared = self.declared(&planner, name, topic, access, sample.key_message.as_ref())?;
+        let declared = self.declared(&planner, name, topic, sample.message.as_ref(), sample.key_message.as_ref())?;
         let Some(Change::Create { source, .. }) = planner.plan(&declared.create, 0)?.change else {
             return Err(Fault::server("the topic cannot be read as a table"));
         };
@@ -52,7 +51,7 @@ impl Engine {
         planner: &Planner<'_>,
         name: &str,
         topic: &str,
-        access: Access<'_>,
+        message: Option<&MessageId>,
         key_message: Option<&MessageId>,
     ) -> Result<Declared, Fault> {
         let mut properties = Properties::from([("KAFKA_TOPIC".to_owned(), Value::string(topic))]);
@@ -84,7 +83,7 @@ impl Engine {
         }
         let reader = match of_values.zip(self.schemas.as_deref()) {
             Some(((format, stored), registry)) => {
-                ReaderSchema::new(topic, format, stored, access, registry).map_err(|error| refused(&error))?
+                ReaderSchema::new(topic, format, stored, message, registry).map_err(|error| refused(&error))?
             }
             None => None,
         };

@@ -15,8 +15,9 @@ use twox_hash::XxHash3_64;
 use super::Asked;
 use super::routes::Routes;
 use super::stores::{CLOSE_TIME_UNKNOWN, DELETED_ROWS, DISCONNECTED, Wanted};
+use crate::ast::Statement;
 use crate::causes::PROCESSING_ERROR;
-use crate::expression::{COMPARED_AS_TEXT, DIGITS_DROPPED};
+use crate::expression::COMPARED_AS_TEXT;
 use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE, LIKELY_MISTAKE};
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
@@ -34,6 +35,8 @@ const PARTITIONS: &str = "request.ksql.query.pull.partition";
 /// The [`version`] of the query whose stores a forwarded request reads.
 const VERSION: &str = "request.ksql.ottla.query.version";
 /// Time for the rows of a server.
+/// The value of `NOW()` on the server that has forwarded the query.
+pub(super) const NOW: &str = "request.ksql.ottla.query.now.ms";
 const PATIENCE: Duration = Duration::from_secs(30);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 const OLDER_SERVER: &str = "The result may be incomplete while tasks move, because this server runs an older release";
@@ -103,7 +106,10 @@ impl Engine {
             let mut properties = forwarded_session(asked.session, wanted.omits_open_windows);
             properties.insert(PARTITIONS.to_owned(), Vec::from_iter(routes[host].iter().map(i32::to_string)).join(","));
             properties.insert(VERSION.to_owned(), version(query));
-            let body = json!({ "sql": asked.parsed.text, "properties": properties }).to_string();
+            properties.insert(NOW.to_owned(), asked.now_ms.to_string());
+            let body =
+                json!({ "sql": format!("{};", Statement::Select(asked.query.clone())), "properties": properties })
+                    .to_string();
             let forwarded = Forwarded {
                 path: "/query-stream",
                 media: form.media(),
@@ -159,7 +165,7 @@ fn warnings_in(response: &str, is_lookup: bool) -> Vec<Diagnostic> {
     let header = first.get("header").unwrap_or(&first);
     let mut found = warnings::read(header);
     found.retain(|warning| match &*warning.code {
-        DISCONNECTED | DELETED_ROWS | CLOSE_TIME_UNKNOWN | PROCESSING_ERROR | DIGITS_DROPPED | COMPARED_AS_TEXT => true,
+        DISCONNECTED | DELETED_ROWS | CLOSE_TIME_UNKNOWN | PROCESSING_ERROR | COMPARED_AS_TEXT => true,
         COLLECTION_FULL | INACCURATE_AGGREGATE => is_lookup,
         _ => false,
     });

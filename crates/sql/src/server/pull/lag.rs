@@ -70,6 +70,13 @@ impl Engine {
         Some(stopped_warning(&state, id, status, actor))
     }
 
+    /// Refuses to read a topic that depends on a view with the rows of a deleted topic.
+    pub(super) fn check_valid(&self, topic: &str) -> Result<(), Fault> {
+        let writers = self.queries.upstream.of(&self.journal.state(), topic);
+        let invalid = writers.iter().find_map(|id| Some((id, self.queries.get(id)?.invalid.get()?.clone())));
+        invalid.map_or(Ok(()), |(id, cause)| Err(Fault::statement(format!("{id} has stopped, because {cause}"))))
+    }
+
     /// The state of a query, if waiting for it is pointless.
     fn halted(&self, state: &Metastore, id: &str) -> Option<&'static str> {
         if state.paused.contains(id) {

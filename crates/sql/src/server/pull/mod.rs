@@ -1,79 +1,62 @@
-//! Pull queries. One that only filters a materialized table reads the stores of its query, as shown below. Keys of a
-//! topic are looked up in the brokers' index: `topic.rs`. All other queries read the records of the topic: `scan.rs`.
+//! Pull queries. Each is planned as standard SQL, and each of its inputs then gets an access path:
 //!
 //! ```text
-//!   WHERE ── keys ──┬── stores: tasks of this server ── rows ── the clauses of the query
-//!                   └── forward: servers with the other tasks ── rows as text
+//!   plan ──┬── materialized: the stores of a ksqlDB table, if the query only filters and projects it
+//!          ├── lookup: the brokers' index by key, if the query names keys of a topic
+//!          └── scan: the records of a topic within the offsets that can match
 //! ```
 
 mod checks;
-mod decimals;
 mod declared;
-mod encodings;
 mod forward;
 mod keys;
 mod lag;
+mod lookup;
+mod materialized;
 mod parallel;
-mod relational;
+mod plan;
 mod routes;
 mod run;
 mod sample;
 mod scan;
 mod snapshot;
 mod stores;
-mod subqueries;
 mod topic;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use ottla_client::rights::{Actor, Operation};
-use ottla_env::diagnostic::{Diagnostic, Severity};
-use ottla_env::task;
-use ottla_env::time::{self, Instant};
-use tokio::sync::mpsc;
+use ottla_client::rights::Actor;
+use ottla_env::diagnostic::Severity;
+use ottla_env::{time, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
-use super::access;
 use super::engine::{Engine, Session};
 use super::fault::Fault;
 use super::rest::{Form, Item, Rows};
 use super::running::Running;
-use crate::ast::{Parsed, PullClauses, Query, SourceKind};
-use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, is_window_bound};
-use crate::catalog::{Column, Place, QueryKind, Source};
-use crate::causes::Causes;
-use crate::planner::{QueryPlan, Settings, UNCORRELATED, columns, is_plain};
-use crate::server::log::ResultLog;
-use crate::server::session::OPEN_WINDOWS;
-use crate::server::waiting;
-use crate::topology::{Environment, Selection, View};
-use crate::types::Field;
-use keys::{coerced, has_range, keys, names_key};
-use lag::Consistency;
-pub(super) use relational::parse_query;
-use scan::{Origin, WINDOW_EXPIRY};
-use stores::{CLOSE_TIME_UNKNOWN, LOST_OFFSETS, Wanted};
+use super::waiting::Peak;
+use crate::ast::{SourceKind, StandardQuery};
+use crate::catalog::schema::{ROWOFFSET, ROWPARTITION};
+use crate::catalog::{Column, Source};
+use crate::planner::Settings;
+use crate::relational;
+use crate::scan::{MEMORY_MAX, Memory};
+use crate::topology::View;
+use plan::{Named, Origin, Planned};
+use sample::Progress;
+use scan::WINDOW_EXPIRY;
+use stores::{CLOSE_TIME_UNKNOWN, LOST_OFFSETS};
 
 /// Rows of a response that wait for their client.
 const MAX_WAITING: usize = 1_000;
-/// Time for the query of a statement to start.
-const START_PATIENCE: Duration = Duration::from_secs(5);
-const START_PAUSE: Duration = Duration::from_millis(5);
+const DEFAULT_MEMORY: usize = 128 << 20;
 /// Whether queries that name no key may read whole tables.
 const TABLE_SCAN: &str = "ksql.query.pull.table.scan.enabled";
-/// Whether range scans are allowed while table scans are not.
-const RANGE_SCAN: &str = "ksql.query.pull.range.scan.enabled";
-/// Whether pull queries may have `LIMIT`.
-const LIMIT: &str = "ksql.query.pull.limit.clause.enabled";
-/// Part of the error for a call whose arguments have the wrong types.
-const NO_SIGNATURE: &str = "has no signature for";
 
 /// A pull query with its request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asked<'r> {
-    pub(crate) parsed: &'r Parsed,
-    pub(crate) clauses: &'r PullClauses,
+    pub(crate) query: &'r StandardQuery,
     pub(crate) session: &'r Session,
     pub(crate) actor: &'r Actor,
     /// The header `Authorization`, which other servers want as well.
@@ -82,337 +65,209 @@ pub(crate) struct Asked<'r> {
     pub(crate) form: Form,
     /// Receives the progress of a scan until its columns are known.
     pub(crate) progress: Option<&'r mpsc::Sender<Item>>,
-    /// The value of `NOW()` in all scans of the statement.
+    /// The value of `NOW()`.
     pub(crate) now_ms: i64,
 }
 
-impl Engine {
-    /// Finds what a query reads, and checks that the user may run it. An ambiguous name gives a warning.
-    async fn origin(
-        &self,
-        asked: Asked<'_>,
-        query: &Query,
-        settings: &Settings,
-    ) -> Result<(Origin, Option<Diagnostic>), Fault> {
-        self.check_enabled(super::policy::PULL_QUERIES)?;
-        asked.clauses.outer.iter().try_for_each(|(outer, _)| check(outer, settings))?;
-        let (name, mut state) = (&query.from.source, self.journal.state());
-        let is_lookup = query.filter.as_ref().is_some_and(names_key) && is_plain(query, asked.clauses, &self.functions);
-        // Another server may just have created a stream with the name of its topic.
-        if state.catalog.source(name).is_none() && !is_lookup && self.has_news_since(&state).await {
-            state = self.journal.state();
-        }
-        let rights =
-            if asked.actor.name().is_some() { " If it is a topic, check that you may describe it." } else { "" };
-        let missing =
-            || Fault::statement(format!("{name} does not exist.{rights}{}", state.catalog.alternatives(name, None)));
-        let (origin, warning) = match state.catalog.source(name) {
-            Some(source) => (Origin::Declared(Arc::clone(source)), None),
-            None => {
-                let (name, warning) =
-                    self.topic_of(name, &asked.parsed.text, asked.actor).await?.ok_or_else(missing)?;
-                (Origin::Topic { name, is_lookup }, warning)
-            }
-        };
-        access::check(asked.actor, Operation::Read, [origin.topic()])?;
-        check(query, settings)?;
-        self.validate_access(Operation::Read, [origin.topic().to_owned()].into()).await?;
-        asked.actor.record(Operation::Read, [origin.topic()]);
-        Ok((origin, warning))
-    }
-
-    /// The columns of a scan, and a description of what it would read.
-    pub(crate) async fn explain_scan(
-        self: &Arc<Self>,
-        asked: Asked<'_>,
-        query: &Query,
-    ) -> Result<(Vec<Column>, String), Fault> {
-        let settings = self.settings(asked.session);
-        for (inner, clauses) in &asked.clauses.scalars {
-            if inner.has_source() {
-                Box::pin(self.origin(Asked { clauses, ..asked }, inner, &settings)).await?;
-            }
-        }
-        if !query.has_source() {
-            return Ok((Vec::new(), "Query of one row without columns".to_owned()));
-        }
-        let (origin, _) = self.origin(asked, query, &settings).await?;
-        // EXPLAIN reads no records: the console runs it for users who may not see them.
-        if let Origin::Topic { name, .. } = &origin {
-            return Ok((Vec::new(), format!("Query of topic {name}, whose columns are inferred when it runs")));
-        }
-        if !asked.clauses.scalars.is_empty() {
-            return Ok((
-                Vec::new(),
-                format!("Scan of topic {}, planned after its subqueries have run", origin.topic()),
-            ));
-        }
-        let (_place, mut plan) = (self.readers.enter()?, format!("Scan of topic {}", origin.topic()));
-        let prepared = Box::pin(self.prepare_scan(asked, query, origin, &sample::Progress::default())).await?;
-        for cursor in &prepared.snapshot.cursors {
-            plan += &format!(
-                "\n  partition {}: offsets {} to {}",
-                cursor.partition,
-                cursor.offsets.start,
-                cursor.offsets.end - 1
-            );
-        }
-        Ok((prepared.columns, plan))
-    }
-
-    /// Answers a pull query.
-    pub(crate) async fn pull(self: &Arc<Self>, asked: Asked<'_>, query: &Query) -> Result<Rows, Fault> {
-        if is_relational(query, asked.clauses) {
-            return Box::pin(self.pull_relational(asked)).await;
-        }
-        if asked.clauses.scalars.is_empty() {
-            return match self.pull_resolved(asked, query).await {
-                // A plain query has ksqlDB's rules, which never convert arguments to a common type. A view does.
-                Err(fault) if fault.message.contains(NO_SIGNATURE) && self.is_plain_and_declared(asked, query) => {
-                    Box::pin(self.pull_relational(asked)).await.map_err(|_| fault)
-                }
-                rows => rows,
-            };
-        }
-        match Box::pin(self.pull_with_subqueries(asked, query)).await {
-            Err(fault) if fault.message.contains(UNCORRELATED) => Box::pin(self.pull_relational(asked)).await,
-            rows => rows,
-        }
-    }
-
-    fn is_plain_and_declared(&self, asked: Asked<'_>, query: &Query) -> bool {
-        is_plain(query, asked.clauses, &self.functions)
-            && self.journal.state().catalog.source(&query.from.source).is_some()
-            && !asked.session.contains_key(forward::IS_FORWARDED)
-    }
-
-    /// Answers a pull query in which constants have replaced any scalar subqueries.
-    async fn pull_resolved(self: &Arc<Self>, asked: Asked<'_>, query: &Query) -> Result<Rows, Fault> {
-        if !query.has_source() {
-            return Box::pin(self.scan_without_source(asked, query)).await;
-        }
-        let settings = self.settings(asked.session);
-        let (origin, warning) = Box::pin(self.origin(asked, query, &settings)).await?;
-        let mut rows = self.read_origin(asked, query, origin, settings).await?;
-        rows.warnings.extend(warning);
-        Ok(rows)
-    }
-
-    /// Chooses between a key lookup, the state stores and a scan.
-    async fn read_origin(
-        self: &Arc<Self>,
-        asked: Asked<'_>,
-        query: &Query,
-        origin: Origin,
-        settings: Settings,
-    ) -> Result<Rows, Fault> {
-        // Stores and key lookups do not return the position of a record.
-        let uses_position = query
-            .select_and_filter()
-            .flat_map(columns)
-            .any(|(_, name)| matches!(name.as_str(), ROWPARTITION | ROWOFFSET));
-        match &origin {
-            Origin::Topic { name, is_lookup: true }
-                if !uses_position && !asked.session.contains_key(forward::IS_FORWARDED) =>
-            {
-                if let Some(mut rows) = Box::pin(self.look_up(asked, query, name.clone())).await? {
-                    rows.warnings.extend(self.halted_writer(name, None, asked.actor));
-                    return Ok(rows);
-                }
-            }
-            Origin::Declared(table) if table.kind == SourceKind::Table => {
-                if !uses_position
-                    && is_plain(query, asked.clauses, &self.functions)
-                    && let Some(keeper) = self.keeper_of(table).await
-                {
-                    return self.read_table(asked, query, table, keeper, settings).await;
-                }
-                check_table_scan(table, &settings)?;
-            }
-            _ => {}
-        }
-        // The server that forwarded the query wants only the rows in the stores of this one, where the name may already
-        // refer to a stream or a topic.
-        if asked.session.contains_key(forward::IS_FORWARDED) {
-            return Err(Fault::statement(format!("Table `{}` has no state store on this server", query.from.source)));
-        }
-        Box::pin(self.scan(asked, query, origin)).await
-    }
-
-    /// Reads a materialized table from its stores, or from its topic if they cannot answer.
-    async fn read_table(
-        self: &Arc<Self>,
-        asked: Asked<'_>,
-        query: &Query,
-        table: &Arc<Source>,
-        keeper: (Arc<Running>, View),
-        settings: Settings,
-    ) -> Result<Rows, Fault> {
-        if asked.session.contains_key(forward::IS_FORWARDED) {
-            return self.read_stores(asked, query, table, keeper, settings).await;
-        }
-        let (may_scan, cannot_start) =
-            (!is_off(&settings, TABLE_SCAN), keeper.0.streams.is_err() && !keeper.0.is_stopped);
-        let scan = || Box::pin(self.scan(asked, query, Origin::Declared(Arc::clone(table))));
-        match self.read_stores(asked, query, table, keeper, settings).await {
-            Err(_) if may_scan && cannot_start => scan().await,
-            Ok(rows) if may_scan && rows.warnings.iter().any(|warning| warning.code == CLOSE_TIME_UNKNOWN) => {
-                drop(rows);
-                let mut rows = scan().await.map_err(|fault| Fault {
-                    message: format!("A scan is needed, because {LOST_OFFSETS}. {fault}"),
-                    ..fault
-                })?;
-                // Every scan of such a table has this warning, which would fail the lookups of ksqlDB's clients.
-                for warning in rows.warnings.iter_mut().filter(|warning| warning.code == WINDOW_EXPIRY) {
-                    warning.severity = Severity::Advice;
-                }
-                Ok(rows)
-            }
-            rows => rows,
-        }
-    }
-
-    /// Reads a table from the stores of the query that materializes it.
-    async fn read_stores(
-        self: &Arc<Self>,
-        asked: Asked<'_>,
-        query: &Query,
-        source: &Source,
-        (running, view): (Arc<Running>, View),
-        settings: Settings,
-    ) -> Result<Rows, Fault> {
-        let (Asked { parsed, actor, .. }, state) = (asked, self.journal.state());
-        let plan = state.plan(&coerced(parsed, &source.schema), &settings, None, 0)?;
-        let plan = plan.query.ok_or_else(|| Fault::server("a SELECT has no query"))?;
-        let columns = columns_of(&plan, source);
-        let log = Arc::new(ResultLog::new(&self.log));
-        let functions = self.functions.with_rules(settings.rules().for_plain_pull(false));
-        let selection = Selection::new(
-            &plan,
-            &Environment { functions, log: Arc::clone(&log) as _, ..self.environment(&settings) },
-        )?;
-        let keys = query.filter.as_ref().and_then(|filter| keys(filter, &source.schema, functions));
-        let is_range = !source.is_windowed()
-            && !is_off(&settings, RANGE_SCAN)
-            && query.filter.as_ref().is_some_and(|filter| has_range(filter, &source.schema));
-        if keys.is_none() && !is_range && is_off(&settings, TABLE_SCAN) {
-            return Err(Fault::statement(format!(
-                "This query would scan the whole table. Specify the key in the WHERE clause, or set {TABLE_SCAN}=true"
-            )));
-        }
-        let mut warnings = Vec::new();
-        let (topic, keeper) = (&source.topic.name, Some(running.query.plan.id.as_str()));
-        let is_forwarded = asked.session.contains_key(forward::IS_FORWARDED);
-        if keys.is_some() {
-            warnings.extend(self.halted_writer(topic, keeper, actor));
-        }
-        // A key lookup must not cost further requests, except in a new table.
-        if !is_forwarded && warnings.is_empty() && (keys.is_none() || running.is_new.load(Ordering::Relaxed)) {
-            warnings = Box::pin(self.await_writers(topic, keeper, Consistency::Recent, &settings, actor)).await?;
-        }
-        if !is_forwarded && keys.is_none() {
-            warnings.extend(Box::pin(self.warnings_of_others(topic, keeper, asked.login, None)).await);
-        }
-        let limit = usize::try_from(query.limit.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
-        let memory = self.budget.memory().clone();
-        // The server that received the query decides for all servers, whose configurations may differ.
-        let open_windows =
-            if is_forwarded { asked.session.get(OPEN_WINDOWS).map(String::as_str) } else { settings.get(OPEN_WINDOWS) };
-        let wanted = Arc::new(Wanted {
-            omits_open_windows: view.is_final
-                && open_windows.is_some_and(|text| text.trim().eq_ignore_ascii_case("false")),
-            view,
-            keys,
-            selection,
-            limit,
-            memory,
-            is_too_large: false.into(),
-            warnings: Default::default(),
-        });
-        let (mut found, others) = self.rows_of(&running, &wanted, asked).await?;
-        warnings.extend(std::mem::take(&mut *wanted.warnings.lock()));
-        let (sender, items) = mpsc::channel(MAX_WAITING);
-        task::spawn("pull query", async move {
-            let summary = Item::summary((found.rows.len() + others.len()) as u64, &Causes::default());
-            let own = std::mem::take(&mut found.rows).into_iter().map(Item::Row);
-            for item in own.chain(others.into_iter().map(Item::Text)).take(limit).chain([summary]) {
-                if sender.send(item).await.is_err() {
-                    break;
-                }
-            }
-            waiting::drained(&sender).await;
-            drop(found);
-        });
-        warnings.extend(self.upstream_warnings(Some(&running.query.plan.id), &source.topic.name, actor));
-        if !is_forwarded {
-            warnings.extend(self.late_warnings(&source.topic.name, actor));
-        }
-        warnings.extend(log.warnings());
-        let confirms_partitions = forward::requested_partitions(asked.session, &running.query)?.is_some();
-        Ok(Rows { confirms_partitions, ..Rows::new(columns, warnings, items) })
-    }
-
-    /// The running query whose stores have a table.
-    async fn keeper_of(&self, table: &Source) -> Option<(Arc<Running>, View)> {
-        let state = self.journal.state();
-        let is_source =
-            |id: &&str| state.catalog.queries().get(*id).is_some_and(|query| query.kind == QueryKind::CreateSource);
-        let ids = state.catalog.writers(&table.name).chain(state.catalog.readers(&table.name).filter(is_source));
-        let began = Instant::now();
-        for id in ids.filter(|_| !table.is_view()) {
-            // The server may have read the statement, and not started its query yet.
-            while self.queries.get(id).is_none() && began.elapsed() < START_PATIENCE {
-                time::sleep(START_PAUSE).await;
-            }
-            if let Some(running) = self.queries.get(id)
-                && let Some(view) = running.view.clone()
-            {
-                return Some((running, view));
-            }
-        }
-        None
+impl<'r> Asked<'r> {
+    /// A query that is only planned.
+    pub(crate) fn without_client(query: &'r StandardQuery, session: &'r Session, actor: &'r Actor) -> Self {
+        let now_ms = session.get(forward::NOW).and_then(|now| now.parse().ok()).unwrap_or_else(time::wall_clock_ms);
+        Self { query, session, actor, login: None, form: Form::Objects, progress: None, now_ms }
     }
 }
 
-/// The columns of a result. Those of the source's key stay columns of a key.
-fn columns_of(plan: &QueryPlan, source: &Source) -> Vec<Column> {
-    let is_key = |name: &str| source.schema.is_key(name) || source.is_windowed() && is_window_bound(name);
-    let place = |name: &str| if is_key(name) { Place::Key } else { Place::Value };
-    let column = |field: &Field| Column { field: field.clone(), place: place(&field.name) };
-    plan.steps.schema.value().map(column).collect()
+/// The place of a query among those that read records, and its entry in `SHOW QUERIES`.
+struct Admission {
+    engine: Arc<Engine>,
+    id: String,
+    stopped: watch::Receiver<bool>,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Drop for Admission {
+    fn drop(&mut self) {
+        self.engine.pushes.remove(&self.id);
+    }
+}
+
+impl Admission {
+    /// Runs work that precedes the first row, unless the query is terminated, and reports its progress.
+    async fn prepare<T>(
+        &mut self,
+        asked: Asked<'_>,
+        progress: &Progress,
+        work: impl Future<Output = Result<T, Fault>>,
+    ) -> Result<T, Fault> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            _ = self.stopped.changed() => Err(canceled()),
+            never = progress.report(asked.progress) => never,
+        }
+    }
+}
+
+impl Engine {
+    /// Answers a pull query.
+    pub(crate) async fn pull(self: &Arc<Self>, asked: Asked<'_>) -> Result<Rows, Fault> {
+        let (sources, progress) = (Box::pin(self.sources_of(asked)).await?, Progress::default());
+        self.query_memory(&self.settings(asked.session))?;
+        let name = match &sources.0[..] {
+            [Named::Declared(source)] => format!("{}_", source.name),
+            [Named::Topic(_, reference)] => format!("{}_", reference.name),
+            _ => String::new(),
+        };
+        if sources.0.iter().any(|source| matches!(source, Named::Topic(..))) {
+            let mut admission = self.admit(asked, &name)?;
+            let planned =
+                admission.prepare(asked, &progress, Box::pin(self.plan_pull(asked, sources, &progress))).await?;
+            return Box::pin(self.scan(asked, planned, admission)).await;
+        }
+        let planned = Box::pin(self.plan_pull(asked, sources, &progress)).await?;
+        let mut lacks_close_time = false;
+        if let Some((table, keeper)) = self.stores_for(&planned).await {
+            let may_scan = !is_off(&self.settings(asked.session), TABLE_SCAN)
+                && !asked.session.contains_key(forward::IS_FORWARDED);
+            let cannot_start = keeper.0.streams.is_err() && !keeper.0.is_stopped;
+            match Box::pin(self.read_stores(asked, &planned, &table, keeper)).await {
+                Err(_) if may_scan && cannot_start => {}
+                Ok(rows) if may_scan && rows.warnings.iter().any(|one| one.code == CLOSE_TIME_UNKNOWN) => {
+                    lacks_close_time = true
+                }
+                rows => return rows,
+            }
+        }
+        let rows = async { Box::pin(self.scan(asked, planned, self.admit(asked, &name)?)).await }.await;
+        if !lacks_close_time {
+            return rows;
+        }
+        let mut rows = rows.map_err(|fault| Fault {
+            message: format!("A scan is needed, because {LOST_OFFSETS}. {fault}"),
+            ..fault
+        })?;
+        // Every scan of such a table has this warning, which would fail the lookups of ksqlDB's clients.
+        for warning in rows.warnings.iter_mut().filter(|warning| warning.code == WINDOW_EXPIRY) {
+            warning.severity = Severity::Advice;
+        }
+        Ok(rows)
+    }
+
+    fn admit(self: &Arc<Self>, asked: Asked<'_>, name: &str) -> Result<Admission, Fault> {
+        let (_place, id) = (self.readers.enter()?, format!("transient_{name}{}", self.pushes.next_number()));
+        let stopped = self.pushes.register(&id, &format!("{};", asked.query.text), asked.actor);
+        Ok(Admission { engine: Arc::clone(self), id, stopped, _place })
+    }
+
+    /// The table whose stores can answer a query, with the query that has them. Stores lack the positions of records.
+    async fn stores_for(&self, planned: &Planned) -> Option<(Arc<Source>, (Arc<Running>, View))> {
+        let [Origin::Declared(table)] = &planned.origins[..] else { return None };
+        let is_position = |field: &crate::types::Field| matches!(field.name.as_str(), ROWPARTITION | ROWOFFSET);
+        let fits = table.kind == SourceKind::Table
+            && planned.plan.is_row_wise()
+            && !planned.plan.fields_of(0).iter().any(is_position);
+        Some((Arc::clone(table), if fits { self.keeper_of(table).await? } else { return None }))
+    }
+
+    /// Answers a query from the topics of its inputs.
+    async fn scan(
+        self: &Arc<Self>,
+        asked: Asked<'_>,
+        mut planned: Planned,
+        mut admission: Admission,
+    ) -> Result<Rows, Fault> {
+        // The server that forwarded the query wants only the rows in the stores of this one, where the name may already
+        // refer to a stream or a topic.
+        if let Some(first) = planned
+            .inputs
+            .first()
+            .filter(|_| asked.session.contains_key(forward::IS_FORWARDED) && planned.plan.reads(0))
+        {
+            return Err(Fault::statement(format!("Table `{}` has no state store on this server", first.source.name)));
+        }
+        if planned.inputs.iter().any(|input| input.source.kind == SourceKind::Table)
+            && is_off(&self.settings(asked.session), TABLE_SCAN)
+        {
+            return Err(Fault::statement(format!("This query would scan the whole table. Set {TABLE_SCAN}=true")));
+        }
+        let inputs =
+            admission.prepare(asked, &Progress::default(), Box::pin(self.prepare_inputs(asked, &mut planned))).await?;
+        self.start(asked, planned, inputs, admission)
+    }
+
+    /// The columns of a query's result.
+    pub(super) async fn result_columns(self: &Arc<Self>, asked: Asked<'_>) -> Result<Vec<Column>, Fault> {
+        let (sources, _place) = (Box::pin(self.sources_of(asked)).await?, self.readers.enter()?);
+        Ok(Box::pin(self.plan_pull(asked, sources, &Progress::default())).await?.columns())
+    }
+
+    /// The columns of a query, the names of its sources, and its plan. `None` if it reads a topic: `EXPLAIN` reads no
+    /// records, because the console runs it for users who may not see them.
+    pub(crate) async fn explain_pull(
+        self: &Arc<Self>,
+        asked: Asked<'_>,
+    ) -> Result<Option<(Vec<Column>, Vec<String>, String)>, Fault> {
+        let sources = Box::pin(self.sources_of(asked)).await?;
+        if sources.0.iter().any(|source| matches!(source, Named::Topic(..))) {
+            return Ok(None);
+        }
+        let planned = Box::pin(self.plan_pull(asked, sources, &Progress::default())).await?;
+        let names = Vec::from_iter(planned.inputs.iter().map(|input| input.source.name.clone()));
+        let mut text = relational::explain(&planned.plan.describe(&names, false), false);
+        if let Some((table, _)) = self.stores_for(&planned).await {
+            let filter = planned.plan.reading(0).filter;
+            let by_key =
+                filter.and_then(|filter| keys::keys(&filter, &planned.inputs[0].source.schema, &self.functions));
+            text += &format!(
+                "{} in the state stores of {}",
+                if by_key.is_some() { "Lookup by key" } else { "Scan" },
+                table.name
+            );
+            return Ok(Some((planned.columns(), names, text)));
+        }
+        let _place = self.readers.enter()?;
+        for (index, input) in planned.inputs.iter().enumerate().filter(|(index, _)| planned.plan.reads(*index)) {
+            let mut snapshot =
+                snapshot::Snapshot::take(self.admin.cluster(), &input.source.topic.name, self.budget.memory()).await?;
+            self.restrict(&mut snapshot, &input.source, &planned.plan.reading(index)).await?;
+            text += &format!("Scan of topic {}\n", input.source.topic.name);
+            for snapshot::Cursor { partition, offsets, .. } in &snapshot.cursors {
+                text += &format!("  partition {partition}: offsets {} to {}\n", offsets.start, offsets.end - 1);
+            }
+        }
+        Ok(Some((planned.columns(), names, text)))
+    }
+
+    /// The memory limit of a query. Only the server's configuration and `ALTER SYSTEM` can raise it.
+    fn query_memory(&self, settings: &Settings) -> Result<Memory, Fault> {
+        let limit = |settings: &Settings| match settings.get(MEMORY_MAX) {
+            Some(value) => positive(MEMORY_MAX, value).map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
+            None => Ok(DEFAULT_MEMORY),
+        };
+        let (wanted, most) = (limit(settings)?, limit(&self.settings(&Default::default()))?);
+        if wanted > most {
+            return Err(Fault::request(format!(
+                "{MEMORY_MAX}={wanted}: the maximum for a session is {most}. ALTER SYSTEM raises it"
+            )));
+        }
+        let mut peak = Peak::new(self.budget.memory());
+        Ok(Memory::new(wanted, Box::new(move |bytes: usize, what: &str| peak.reach(bytes, what))))
+    }
+}
+
+fn canceled() -> Fault {
+    Fault::server("The query was canceled")
+}
+
+fn positive(name: &str, value: &str) -> Result<u64, Fault> {
+    value
+        .trim()
+        .parse()
+        .ok()
+        .filter(|number| *number > 0)
+        .ok_or_else(|| Fault::request(format!("{name}={value}: expected a positive number")))
 }
 
 fn is_off(settings: &Settings, name: &str) -> bool {
     settings.get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"))
-}
-
-fn check_table_scan(source: &Source, settings: &Settings) -> Result<(), Fault> {
-    match source.kind == SourceKind::Table && is_off(settings, TABLE_SCAN) {
-        true => Err(Fault::statement(format!("This query would scan the whole table. Set {TABLE_SCAN}=true"))),
-        false => Ok(()),
-    }
-}
-
-/// Whether a pull query needs the planner of materialized views.
-pub(super) fn is_relational(query: &Query, clauses: &PullClauses) -> bool {
-    let mut parts = clauses.outer.iter().chain(&clauses.scalars);
-    query.relational_text().is_some()
-        || !query.joins.is_empty()
-        || parts.any(|(query, clauses)| is_relational(query, clauses))
-}
-
-/// Refuses what only push queries have.
-fn check(query: &Query, settings: &Settings) -> Result<(), Fault> {
-    const HINT: &str = "With EMIT CHANGES the statement runs as a push query, which allows this.";
-    let refused =
-        [(query.window.is_some(), "WINDOW clauses"), (!query.partition_by.is_empty(), "PARTITION BY clauses")];
-    if let Some((_, what)) = refused.iter().find(|(is_there, _)| *is_there) {
-        let other =
-            if query.window.is_some() { " Or write FROM TUMBLE(source, ROWTIME, INTERVAL '1' HOUR)." } else { "" };
-        return Err(Fault::statement(format!("{what} are not allowed in a pull query. {HINT}{other}")));
-    }
-    if query.limit.is_some() && is_off(settings, LIMIT) {
-        return Err(Fault::statement(format!("A pull query cannot have a LIMIT while {LIMIT}=false. {HINT}")));
-    }
-    Ok(())
 }

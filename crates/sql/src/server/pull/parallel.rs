@@ -26,7 +26,7 @@ const MIN_RECORDS: u64 = 20_000;
 /// The memory of a batch that a worker has decoded.
 pub(super) const WORKER_BYTES: usize = CHUNK_BYTES + DECODED_BYTES;
 
-pub(super) type Batch = Result<VecDeque<Input>, Fault>;
+pub(super) type Fetched = Result<VecDeque<Input>, Fault>;
 
 pub(super) fn worker_count(snapshot: &Snapshot) -> usize {
     let is_large = snapshot.cursors.iter().map(Cursor::remaining).sum::<u64>() >= MIN_RECORDS;
@@ -37,7 +37,7 @@ pub(super) fn worker_count(snapshot: &Snapshot) -> usize {
 }
 
 pub(super) struct Queue {
-    batches: mpsc::Sender<BoxFuture<'static, Batch>>,
+    batches: mpsc::Sender<BoxFuture<'static, Fetched>>,
     /// The workers without a batch.
     idle: (mpsc::Sender<Worker>, mpsc::Receiver<Worker>),
     workers: usize,
@@ -55,7 +55,7 @@ impl Queue {
         engine: Arc<Engine>,
         uses_registry: bool,
         conversions: Diagnostics,
-    ) -> (Self, mpsc::Receiver<BoxFuture<'static, Batch>>) {
+    ) -> (Self, mpsc::Receiver<BoxFuture<'static, Fetched>>) {
         let count = workers.len();
         let ((batches, receiver), idle) = (mpsc::channel(count.max(1)), mpsc::channel(count.max(1)));
         workers.into_iter().for_each(|worker| drop(idle.0.try_send(worker)));
@@ -63,7 +63,7 @@ impl Queue {
     }
 
     /// Waits until the queue has room. Fails if the scan has ended.
-    pub(super) async fn send(&mut self, batch: Batch) -> Result<(), Fault> {
+    pub(super) async fn send(&mut self, batch: Fetched) -> Result<(), Fault> {
         // Reading further ahead must not make this query, or another one, fail.
         let (memory, mut counted) = (self.engine.budget.memory(), Counted::default());
         let (used, most) = memory.in_use();
@@ -83,7 +83,7 @@ impl Queue {
                     drop(idle.try_send(worker));
                     permit.map(|_| inputs)
                 };
-                let finish = |outcome: Result<Batch, _>| {
+                let finish = |outcome: Result<Fetched, _>| {
                     let mut inputs = outcome.map_err(Fault::server)??;
                     inputs.push_back(Input::Reserved { _memory: counted });
                     Ok(inputs)

@@ -1,5 +1,5 @@
-//! [`Run`]: drives a scan. One task fetches records ahead, and the blocking pool decodes and processes them in time
-//! slices.
+//! [`Run`]: drives a pull query. One task fetches records ahead, and the blocking pool decodes and processes them in
+//! time slices. The inputs are read one after the other, the smallest first, so a join need not store its last input.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,19 +7,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_client::rights::{Actor, Operation};
-use ottla_env::diagnostic::{Diagnostics, Severity};
+use ottla_env::diagnostic::{Diagnostic, Diagnostics, Severity};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use ottla_http::Counted;
 use tokio::sync::mpsc;
 
-use super::parallel::{Batch, Queue, WORKER_BYTES};
-use super::snapshot::{Chunk, Cursor, ReadAhead, Snapshot};
+use super::parallel::{Fetched, Queue, WORKER_BYTES};
+use super::scan::Prepared;
+use super::snapshot::{Chunk, ReadAhead, Snapshot};
 use crate::ast::SourceKind;
 use crate::catalog::Source;
-use crate::formats::ReaderSchema;
-use crate::scan::{Decoded, Scan};
+use crate::causes::Causes;
+use crate::relational::Batch;
+use crate::scan::{Decoded, Memory, Scan};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::rest::{End, Item};
@@ -34,6 +37,10 @@ pub(super) const BATCH_BYTES: usize = 256 << 10;
 /// The offsets at the end of a partition in which a scan looks for the newest window.
 const PREVIEW_OFFSETS: i64 = 100;
 
+/// The number of steps after which the memory is counted, unless their records are large.
+const STEPS_PER_COUNT: usize = 64;
+const INTERNAL: &str = "The query failed with an internal error";
+
 pub(super) enum Input {
     /// What a worker has made of the records of this batch.
     Decoded(Decoded),
@@ -46,14 +53,12 @@ pub(super) enum Input {
     /// Records, with the index of the next one.
     Records(Box<Chunk>, usize),
     EndOfPartition,
-    /// The only input of a query without `FROM`.
-    EmptyRow,
     /// With the time that fetching took, if a table may have lost tombstones meanwhile.
     End(Option<Duration>),
 }
 
 /// Fetches the partitions one after the other.
-async fn fetch(snapshot: &Snapshot, is_table: bool, previews: bool, inputs: &mut Queue) -> Batch {
+async fn fetch(snapshot: &Snapshot, is_table: bool, previews: bool, inputs: &mut Queue) -> Fetched {
     let (mut ahead, mut batch, mut bytes) = (ReadAhead::default(), VecDeque::new(), 0);
     let (began, mut may_lack_tombstones) = (Instant::now(), false);
     for (index, cursor) in snapshot.cursors.iter().enumerate() {
@@ -92,7 +97,10 @@ async fn fetch(snapshot: &Snapshot, is_table: bool, previews: bool, inputs: &mut
 
 /// The state that moves to the blocking pool and back.
 struct Work {
-    scan: Scan,
+    batch: Batch,
+    memory: Memory,
+    /// The current scan, with the index of its input.
+    scan: Option<(usize, Scan)>,
     input: VecDeque<Input>,
     /// Of the records in `input`.
     decoded: Decoded,
@@ -102,56 +110,72 @@ struct Work {
 }
 
 impl Work {
-    /// Processes the input until it ends, rows must be sent, or `pause` is set.
+    /// Works until the input ends, rows must be sent, or `pause` is set.
     fn process(&mut self, pause: &AtomicBool) -> Result<(), String> {
-        while let Some(input) = self.input.front_mut() {
-            let has_more = match input {
-                _ if self.scan.advance_subquery()? => true,
-                Input::Records(..) if !self.scan.needs_records() => {
-                    self.input = VecDeque::from([Input::End(None)]);
-                    break;
-                }
-                Input::Records(chunk, next) => {
-                    let record = chunk.record(*next);
-                    *next += 1;
-                    self.read += if record.is_some() { 1 } else { chunk.passed };
-                    record.map(|record| self.scan.add(&record, &mut self.decoded)).transpose()?.is_some()
-                }
-                Input::Decoded(decoded) => {
-                    self.decoded = std::mem::take(decoded);
-                    false
-                }
-                Input::Reserved { .. } => {
-                    self.decoded = Decoded::default();
-                    false
-                }
-                Input::Preview(chunk) => {
-                    (0..).map_while(|index| chunk.record(index)).for_each(|record| self.scan.preview(&record));
-                    false
-                }
-                Input::EndOfPartition => self.scan.drain_partition()?,
-                Input::EmptyRow => self.scan.add_empty_row().map(|()| false)?,
-                Input::End(_) => self.scan.drain()?,
-            };
-            if !has_more {
-                self.input.pop_front();
-            }
-            if self.scan.is_full() || self.scan.is_at_limit() || pause.load(Ordering::Relaxed) {
-                break;
+        let mut steps = 0;
+        while !self.batch.is_full() && !self.batch.is_at_limit() && !pause.load(Ordering::Relaxed) {
+            let cost = if self.batch.work()? { Some(STEPS_PER_COUNT) } else { self.step()? };
+            let Some(cost) = cost else { break };
+            steps += cost;
+            if steps >= STEPS_PER_COUNT {
+                steps = self.count_memory().map(|()| 0)?;
             }
         }
-        Ok(())
+        self.count_memory()
+    }
+
+    /// A table gets half of the memory that the operators leave, so that they can grow while its rows reach them.
+    fn count_memory(&mut self) -> Result<(), String> {
+        let (state, what) = self.batch.state_bytes();
+        let room = self.memory.limit().saturating_sub(state) / 2;
+        let table = self.scan.as_mut().map_or(0, |(_, scan)| scan.fit(room));
+        self.memory.set((state + table, if table > state { "table rows" } else { what }), self.batch.ready_bytes())
+    }
+
+    /// Processes one record or table row. Returns the number of steps that this counts as, or `None` without input.
+    #[inline]
+    fn step(&mut self) -> Result<Option<usize>, String> {
+        let (Some((index, scan)), Some(input)) = (&mut self.scan, self.input.front_mut()) else { return Ok(None) };
+        let (mut cost, mut made_row) = (1, None);
+        match input {
+            _ if !self.batch.needs_input(*index) => self.input.clear(),
+            Input::Records(chunk, next) => {
+                let record = chunk.record(*next);
+                *next += 1;
+                self.read += if record.is_some() { 1 } else { chunk.passed } * u64::from(scan.is_first_pass());
+                if let Some(record) = record {
+                    cost += record.value.map_or(0, |value| value.len() / 1_024);
+                    made_row = Some(scan.add(&record, &mut self.decoded)?);
+                }
+            }
+            Input::Decoded(decoded) => self.decoded = std::mem::take(decoded),
+            Input::Reserved { .. } => self.decoded = Decoded::default(),
+            Input::Preview(chunk) => {
+                (0..).map_while(|index| chunk.record(index)).for_each(|record| scan.preview(&record))
+            }
+            Input::EndOfPartition => scan.end_partition(),
+            Input::End(_) => made_row = scan.drain()?,
+        }
+        match made_row {
+            None => _ = self.input.pop_front(),
+            Some(true) => self.batch.add(*index, &mut scan.row).map_err(|message| scan.located(&message))?,
+            Some(false) => {}
+        }
+        Ok(Some(cost))
     }
 
     /// Runs one time slice.
-    async fn slice(mut self: Box<Self>) -> (Box<Self>, Result<(), String>) {
-        let work = move |pause: &AtomicBool| {
+    async fn slice(
+        mut self: Box<Self>,
+        work: fn(&mut Self, &AtomicBool) -> Result<(), String>,
+    ) -> (Box<Self>, Result<(), String>) {
+        time_slice(move |pause| {
             // A panic must not look like the end of the result.
             let outcome =
-                catch_unwind(AssertUnwindSafe(|| self.conversions.clone().sync_scope(|| self.process(pause))));
-            (self, outcome.unwrap_or_else(|_| Err("The query failed with an internal error".to_owned())))
-        };
-        time_slice(work).await
+                catch_unwind(AssertUnwindSafe(|| self.conversions.clone().sync_scope(|| work(&mut self, pause))));
+            (self, outcome.unwrap_or_else(|_| Err(INTERNAL.to_owned())))
+        })
+        .await
     }
 }
 
@@ -186,90 +210,137 @@ pub(super) async fn time_slice<T: Send + 'static>(work: impl FnOnce(&AtomicBool)
 pub(super) struct Run {
     pub(super) engine: Arc<Engine>,
     pub(super) actor: Actor,
-    pub(super) source: Arc<Source>,
-    pub(super) reader: Option<Arc<ReaderSchema>>,
     pub(super) sender: mpsc::Sender<Item>,
+    /// Those that have been sent.
+    pub(super) warnings: Vec<Diagnostic>,
+    /// The number of records of all inputs, and those that the completed scans have skipped.
+    pub(super) total: u64,
+    pub(super) skipped: Causes,
+    pub(super) reported: Instant,
 }
 
 impl Run {
-    /// Sends all items but the last. The caller drops the future if the client disconnects. A query without `FROM` has
-    /// no snapshot.
-    pub(super) async fn serve(&self, mut scan: Scan, snapshot: Option<Snapshot>) -> Result<End, Fault> {
-        let total: u64 = snapshot.as_ref().map_or(0, |snapshot| snapshot.cursors.iter().map(Cursor::remaining).sum());
-        let topic = snapshot.is_some().then_some(self.source.topic.name.as_str());
-        let (workers, conversions) = (std::mem::take(&mut scan.workers), Diagnostics::default());
-        let (mut fetched, mut inputs) =
-            Queue::new(workers, Arc::clone(&self.engine), self.source.topic.uses_registry(), conversions.clone());
-        let room = Arc::clone(&fetched.room);
-        let is_table = self.source.kind == SourceKind::Table;
-        let previews = scan.expires_windows();
-        let fetcher = async move {
-            let last = if let Some(snapshot) = &snapshot {
-                fetch(snapshot, is_table, previews, &mut fetched).await
-            } else {
-                let sent = fetched.send(Ok(VecDeque::from([Input::EmptyRow]))).await;
-                sent.map(|()| VecDeque::from([Input::End(None)]))
+    /// Sends all items but the last. The caller drops the future if the client disconnects.
+    pub(super) async fn serve(mut self, batch: Batch, memory: Memory, inputs: Vec<Prepared>) -> Result<End, Fault> {
+        let (scan, input, decoded, read, conversions) = Default::default();
+        let mut work = Box::new(Work { batch, memory, scan, input, decoded, read, conversions });
+        for input in inputs {
+            work = Box::pin(self.read(input, work)).await?;
+        }
+        work = self.settle(work).await?;
+        let outcome;
+        (work, outcome) = work.slice(|work, _| work.batch.finish()).await;
+        outcome.map_err(Fault::server)?;
+        work = self.settle(work).await?;
+        self.send_rows(&mut work).await;
+        self.send(Item::summary(work.read, &self.skipped)).await;
+        // The queued rows count in the memory of the query.
+        waiting::drained(&self.sender).await;
+        Ok(if work.batch.is_at_limit() { End::Limit } else { End::Complete })
+    }
+
+    /// Passes the rows of an input to the operators.
+    async fn read(&mut self, input: Prepared, mut work: Box<Work>) -> Result<Box<Work>, Fault> {
+        let Prepared { index, source, reader, scan, snapshot, mut found } = input;
+        let (snapshot, mut exposure) = (Arc::new(snapshot), None);
+        work = self.settle(work).await?;
+        work.scan = Some((index, scan));
+        loop {
+            let (mut queue, mut batches) = self.queue(&source, &mut work);
+            let (room, snapshot, found) = (Arc::clone(&queue.room), Arc::clone(&snapshot), found.take());
+            let (is_table, previews) =
+                (source.kind == SourceKind::Table, work.scan.as_ref().is_some_and(|(_, scan)| scan.expires_windows()));
+            let fetcher = async move {
+                let last = match found {
+                    Some(found) => Ok(found),
+                    None => fetch(&snapshot, is_table, previews, &mut queue).await,
+                };
+                // The query may have ended.
+                let _ = queue.send(last).await;
             };
-            // The query may have ended.
-            let _ = fetched.send(last).await;
-        };
-        let _fetcher = task::spawn("scan fetcher", fetcher).abort_on_drop();
-        let mut work =
-            Box::new(Work { scan, input: VecDeque::new(), decoded: Decoded::default(), read: 0, conversions });
-        let (mut reported, mut is_read) = (Instant::now(), false);
-        while !work.scan.is_at_limit() && (!work.input.is_empty() || !is_read) {
-            if work.input.is_empty()
-                && let Ok(next) = time::timeout(REPORT_INTERVAL, inputs.recv()).await
-            {
-                work.input = next.ok_or_else(|| Fault::server("The query failed with an internal error"))?.await?;
-            }
-            access::check(&self.actor, Operation::Read, topic)?;
-            let is_end = matches!(work.input.front(), Some(Input::End(_)));
-            let exposure = if let Some(Input::End(exposure)) = work.input.front() { *exposure } else { None };
-            let permit = self.engine.registry_permit(self.source.topic.uses_registry()).await?;
-            let outcome;
-            (work, outcome) = work.slice().await;
-            drop(permit);
-            room.store(work.scan.spare_memory() / WORKER_BYTES, Ordering::Relaxed);
-            // Groups and sorted rows can cause these after the last record.
-            let checked = work.scan.checks.take();
-            for warning in checked {
-                self.send(warning.into()).await;
-            }
-            // Warnings precede the remaining rows, so that most results can have them in their header.
-            if !is_read && (is_end || work.scan.is_at_limit()) {
-                is_read = true;
-                let mut warnings = work.scan.warnings();
-                warnings.extend(self.reader.iter().flat_map(|reader| reader.warnings()));
-                // Conversions follow the declared columns, so they do not fail a response that cannot carry them.
-                let conversions = work.conversions.list().into_iter();
-                warnings.extend(conversions.map(|conversion| conversion.with_severity(Severity::Advice)));
-                if let Some(elapsed) = exposure {
-                    warnings.extend(self.engine.tombstone_warning(&self.source.topic.name, elapsed).await);
+            let (_fetcher, mut is_read) = (task::spawn("scan fetcher", fetcher).abort_on_drop(), false);
+            while work.batch.needs_input(index) && !(is_read && work.input.is_empty()) {
+                if work.input.is_empty()
+                    && let Ok(next) = time::timeout(REPORT_INTERVAL, batches.recv()).await
+                {
+                    work.input = next.ok_or_else(|| Fault::server(INTERNAL))?.await?;
+                    if let Some(Input::End(elapsed)) = work.input.back() {
+                        (is_read, exposure) = (true, exposure.max(*elapsed));
+                    }
                 }
-                for warning in warnings {
-                    self.send(warning.into()).await;
-                }
+                access::check(&self.actor, Operation::Read, [source.topic.name.as_str()])?;
+                work = self.slice(work, source.topic.uses_registry()).await?;
+                room.store(work.memory.spare() / WORKER_BYTES, Ordering::Relaxed);
             }
-            let is_due = reported.elapsed() >= REPORT_INTERVAL;
-            if is_due || is_read || outcome.is_err() || work.scan.is_full() {
-                let rows = work.scan.take_rows();
-                for row in rows {
-                    self.send(Item::Row(row)).await;
-                }
-            }
-            outcome.map_err(Fault::server)?;
-            if is_due {
-                let progress = Item::progress(work.read, total.max(work.read), work.scan.skipped.total());
-                self.send(progress).await;
-                reported = Instant::now();
+            (work.input, work.decoded) = Default::default();
+            if !work.batch.needs_input(index) || !work.scan.as_mut().is_some_and(|(_, scan)| scan.next_pass()) {
+                break;
             }
         }
-        let summary = Item::summary(work.read, &work.scan.skipped);
-        self.send(summary).await;
-        // The queued rows count in the memory of the scan.
-        waiting::drained(&self.sender).await;
-        Ok(if work.scan.is_at_limit() { End::Limit } else { End::Complete })
+        let skipped = work.scan.take().map(|(_, scan)| scan.skipped).unwrap_or_default();
+        let mut warnings = skipped.skip_warnings();
+        warnings.extend(reader.iter().flat_map(|reader| reader.warnings()));
+        // Conversions follow the declared columns, so they do not fail a response that cannot carry them.
+        warnings
+            .extend(work.conversions.list().into_iter().map(|conversion| conversion.with_severity(Severity::Advice)));
+        if let Some(elapsed) = exposure {
+            warnings.extend(self.engine.tombstone_warning(&source.topic.name, elapsed).await);
+        }
+        self.warn(warnings).await;
+        self.skipped.merge(skipped);
+        work = self.settle(work).await?;
+        work.batch.end_input(index);
+        Ok(work)
+    }
+
+    /// The queue for one pass. Only the first has workers, because the others decode few of their values.
+    fn queue(&self, source: &Source, work: &mut Work) -> (Queue, mpsc::Receiver<BoxFuture<'static, Fetched>>) {
+        let workers = work.scan.as_mut().map(|(_, scan)| std::mem::take(&mut scan.workers)).unwrap_or_default();
+        Queue::new(workers, Arc::clone(&self.engine), source.topic.uses_registry(), work.conversions.clone())
+    }
+
+    /// Runs the operators until they wait for input.
+    async fn settle(&mut self, mut work: Box<Work>) -> Result<Box<Work>, Fault> {
+        while work.batch.is_busy() {
+            work = self.slice(work, false).await?;
+        }
+        Ok(work)
+    }
+
+    /// Runs one time slice, and sends what is due. Rows wait for a while, so that most results can have their warnings
+    /// in their header.
+    async fn slice(&mut self, work: Box<Work>, uses_registry: bool) -> Result<Box<Work>, Fault> {
+        let permit = self.engine.registry_permit(uses_registry).await?;
+        let (mut work, outcome) = work.slice(Work::process).await;
+        drop(permit);
+        let checked = work.batch.program().checks.take();
+        self.warn(checked).await;
+        let is_due = self.reported.elapsed() >= REPORT_INTERVAL;
+        if is_due || outcome.is_err() || work.batch.is_full() {
+            self.send_rows(&mut work).await;
+        }
+        outcome.map_err(Fault::server)?;
+        if is_due {
+            let skipped = self.skipped.total() + work.scan.as_ref().map_or(0, |(_, scan)| scan.skipped.total());
+            self.send(Item::progress(work.read, self.total.max(work.read), skipped)).await;
+            self.reported = Instant::now();
+        }
+        Ok(work)
+    }
+
+    async fn send_rows(&self, work: &mut Work) {
+        for row in work.batch.take_rows() {
+            self.send(Item::Row(row)).await;
+        }
+    }
+
+    async fn warn(&mut self, warnings: Vec<Diagnostic>) {
+        for warning in warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning.clone());
+                self.send(warning.into()).await;
+            }
+        }
     }
 
     async fn send(&self, item: Item) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_client::ConsumerRecord;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::{TopicView, Topics};
 use ottla_client::config::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
@@ -96,6 +97,23 @@ impl Chunk {
         self.bytes += size_of::<Entry>() + self.data.len() - start;
         let headers = first_header..self.headers.len();
         self.entries.push(Entry { offset: record.offset, timestamp_ms: record.timestamp_ms, key, value, headers });
+    }
+
+    /// Records of one partition that a lookup has found, in the order of their offsets.
+    pub(super) fn of_records(records: &[ConsumerRecord], counted: Counted) -> Self {
+        let mut chunk =
+            Self { partition: records.first().map_or(0, |first| first.partition), counted, ..Self::default() };
+        for ConsumerRecord { offset, timestamp_ms, key, value, headers, .. } in records {
+            let mut append = |bytes: &Bytes| {
+                chunk.data.extend_from_slice(bytes);
+                chunk.data.len() - bytes.len()..chunk.data.len()
+            };
+            let (key, value) = (key.as_ref().map(&mut append), value.as_ref().map(&mut append));
+            chunk.headers.extend(headers.iter().cloned());
+            let headers = chunk.headers.len() - headers.len()..chunk.headers.len();
+            chunk.entries.push(Entry { offset: *offset, timestamp_ms: *timestamp_ms, key, value, headers });
+        }
+        chunk
     }
 
     pub(super) fn record(&self, index: usize) -> Option<Record<'_>> {

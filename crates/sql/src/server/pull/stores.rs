@@ -13,13 +13,14 @@ use ottla_streams::runtime::{Freshness, QueryError, TaskPhase};
 use parking_lot::Mutex;
 
 use super::forward::{IS_FORWARDED, requested_partitions};
+use super::materialized::Selection;
 use super::routes::{Routes, routes, unavailable};
 use super::{Asked, TABLE_SCAN};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::query_report::QueryReport;
 use crate::server::running::Running;
-use crate::topology::{Key, Row, Selection, View};
+use crate::topology::{Key, Row, View};
 use crate::value::Value;
 
 /// Rows of a result that one partition of a store has at most.
@@ -53,6 +54,8 @@ pub(super) struct Wanted {
     pub(super) memory: Memory,
     /// Whether the result is too large. Another try would not help.
     pub(super) is_too_large: AtomicBool,
+    /// The error of an expression.
+    pub(super) failure: Mutex<Option<String>>,
     /// The warnings about the stores that the current attempt has read.
     pub(super) warnings: Mutex<Vec<Diagnostic>>,
 }
@@ -215,7 +218,8 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
             has_key = true;
             let is_visible = if wanted.omits_open_windows { wanted.view.is_emitted(&found, times) } else { Some(true) };
-            let selected = (is_visible != Some(false)).then(|| wanted.selection.apply(&found)).flatten();
+            let selected = (is_visible != Some(false)).then(|| wanted.selection.apply(&found)).transpose();
+            let selected = selected.unwrap_or_else(|error| wanted.failure.lock().replace(error).and(None)).flatten();
             if is_visible.is_none() {
                 may_omit_rows |= selected.is_some();
             } else if let Some(row) = selected {
@@ -229,7 +233,7 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
                     rows.push(row);
                 }
             }
-            full.is_none() && rows.len() < wanted.limit
+            full.is_none() && rows.len() < wanted.limit && wanted.failure.lock().is_none()
         })?;
         wanted.is_too_large.fetch_or(full.is_some(), Ordering::Relaxed);
         match full {

@@ -31,19 +31,27 @@ pub(super) fn actions(parsed: &Parsed, catalog: &Catalog) -> Vec<Action> {
         let details = json!({ "statement": Secrets::default().redact(&parsed.text) });
         Action::new(&format!("{verb}{kind}"), kind, name).with(details)
     };
+    let drop = |kind: &str, name: &str, deletes_topic: bool| {
+        let drop = with_text("Drop", kind, name);
+        // The broker attributes the deletion to the principal of the server.
+        let source = catalog.source(name).filter(|_| deletes_topic);
+        let deletion =
+            source.map(|source| Action::new("DeleteTopics", "Topic", &source.topic.name).with(drop.details.clone()));
+        [drop].into_iter().chain(deletion).collect()
+    };
     let action = match &parsed.statement {
         Statement::CreateSource(CreateSource { kind, name, .. }) | Statement::CreateAs(CreateAs { kind, name, .. }) => {
             with_text("Create", &format!("{kind:?}"), name)
         }
         Statement::AlterSource { kind, name, .. } => with_text("Alter", &format!("{kind:?}"), name),
-        Statement::DropSource { kind, name, delete_topic, .. } => {
-            let drop = with_text("Drop", &format!("{kind:?}"), name);
-            // The broker attributes the deletion to the principal of the server.
-            let source = catalog.source(name).filter(|_| *delete_topic);
-            let deletion = source
-                .map(|source| Action::new("DeleteTopics", "Topic", &source.topic.name).with(drop.details.clone()));
-            return [drop].into_iter().chain(deletion).collect();
+        Statement::CreateView(create) => {
+            with_text("Create", if create.is_materialized { "Table" } else { "View" }, &create.name)
         }
+        Statement::DropSource { kind, name, delete_topic, .. } => {
+            return drop(&format!("{kind:?}"), name, *delete_topic);
+        }
+        Statement::DropView { is_materialized: true, name, .. } => return drop("Table", name, true),
+        Statement::DropView { name, .. } => with_text("Drop", "View", name),
         Statement::InsertInto { target, .. } => with_text("InsertInto", "Stream", target),
         Statement::CreateType { name, .. } => with_text("Create", "Type", name),
         Statement::DropType { name, .. } => with_text("Drop", "Type", name),
@@ -54,6 +62,7 @@ pub(super) fn actions(parsed: &Parsed, catalog: &Catalog) -> Vec<Action> {
         Statement::DropConnector { name, .. } => Action::new("DeleteConnector", "Connector", name),
         Statement::SetProperty { name, is_system: true, .. } => Action::new("AlterSystem", "Property", name),
         Statement::Query(_)
+        | Statement::Select(_)
         | Statement::InsertValues(_)
         | Statement::List { .. }
         | Statement::Describe(_)

@@ -5,6 +5,7 @@ use ottla_env::time;
 use serde_json::{Map, Value as Json, json};
 
 use super::describe;
+use super::form::WITH_DIAGNOSTICS;
 use crate::server::access;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
@@ -13,8 +14,6 @@ use crate::server::warnings::{lists, objects};
 
 /// The query of a request that wants this server alone.
 pub(super) const OWN: &str = "own";
-/// The query of a request for warnings with their codes. Servers of earlier releases expect only the texts.
-pub(crate) const WITH_DIAGNOSTICS: &str = "diagnostics";
 
 /// Describes this server with the queries that a user sees, and with `is_for_all` asks the others. One that does not
 /// answer is not alive.

@@ -7,20 +7,19 @@ use ottla_client::rights::{Actor, Operation};
 use ottla_streams::runtime::TaskPhase;
 use serde_json::{Value as Json, json};
 
-use super::form::Form;
 use super::statements::{Request, entity};
 use super::value::schema;
+use crate::ast::Listing;
 use crate::ast::{Parsed, SourceKind, Statement};
 use crate::catalog::{Column, Place, Source};
 use crate::functions::Described;
-use crate::parser::{Variables, names_views, parse_with_clauses};
-use crate::planner::{QueryPlan, is_plain};
+use crate::planner::QueryPlan;
 use crate::relational;
 use crate::server::access;
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
 use crate::server::metastore::{Metastore, PersistentQuery};
-use crate::server::pull::{Asked, is_relational};
+use crate::server::pull::Asked;
 use crate::server::queries::streams_config;
 use crate::server::reports::Reports;
 use crate::server::running::Running;
@@ -143,7 +142,7 @@ pub(super) async fn with_topic_hint(
     request: &Request,
     mut fault: Fault,
 ) -> Fault {
-    let (Statement::CreateAs(create), None) = (&parsed.statement, parsed.statement.as_view()) else { return fault };
+    let Statement::CreateAs(create) = &parsed.statement else { return fault };
     let (name, settings) = (&create.query.from.source, engine.settings(&request.session));
     if engine.journal.state().catalog.source(name).is_none()
         && let Some(hint) = engine.topic_hint(name, &parsed.text, settings, &request.actor).await
@@ -159,7 +158,7 @@ pub(super) async fn with_topic_hint(
 
 /// The streams, tables or materialized views that a statement lists for a user.
 pub(super) fn listed<'s>(state: &'s Metastore, actor: &Actor, parsed: &Parsed, kind: SourceKind) -> Vec<&'s Source> {
-    let only_views = names_views(&parsed.text);
+    let only_views = matches!(parsed.statement, Statement::List { subject: Listing::MaterializedViews, .. });
     let of_kind = state.catalog.sources().filter(|source| source.kind == kind && (!only_views || source.is_view()));
     of_kind.filter(|source| access::sees(actor, source)).map(|source| &**source).collect()
 }
@@ -315,46 +314,6 @@ fn without_plan(parsed: &Parsed) -> Json {
     scan_json(parsed, "transient_0", &[], &BTreeSet::new(), plan)
 }
 
-/// Describes a pull query that reads an undeclared topic, aggregates or sorts.
-async fn scan_description(engine: &Arc<Engine>, parsed: &Parsed, request: &Request) -> Result<Option<Json>, Fault> {
-    let Statement::Query(query) = &parsed.statement else { return Ok(None) };
-    if query.emit.is_some() || query.window.is_some() {
-        return Ok(None);
-    }
-    let state = engine.journal.state();
-    let (_, clauses) = parse_with_clauses(&parsed.text, state.catalog.types(), &Variables::new())
-        .map_err(|error| Fault::statement(error.to_string()))?;
-    // ksqlDB explains a join as a push query, even without EMIT.
-    let is_push = || !query.joins.is_empty() && state.plan(parsed, &engine.settings(&request.session), None, 0).is_ok();
-    let is_declared = state.catalog.source(&query.from.source).is_some();
-    if is_declared && is_plain(query, &clauses, &engine.functions) && query.joins.is_empty() || is_push() {
-        return Ok(None);
-    }
-    let asked = Asked {
-        parsed,
-        clauses: &clauses,
-        session: &request.session,
-        actor: &request.actor,
-        login: None,
-        form: Form::Objects,
-        progress: None,
-        now_ms: ottla_env::time::wall_clock_ms(),
-    };
-    if is_relational(query, &clauses) {
-        let Some(planned) = Box::pin(engine.plan_relational(asked, false)).await? else {
-            return Ok(Some(without_plan(parsed)));
-        };
-        let names = Vec::from_iter(planned.inputs.iter().map(|input| input.source.name.clone()));
-        let operators = planned.plan.describe(&names, false);
-        let plan = relational::explain(&operators, false);
-        return Ok(Some(scan_json(parsed, "transient_0", &planned.columns(), &names.iter().collect(), &plan)));
-    }
-    let (columns, plan) = engine.explain_scan(asked, query).await?;
-    let all = clauses.scalars.iter().map(|(inner, _)| inner).chain([query]);
-    let sources = all.filter(|one| one.has_source()).map(|one| &one.from.source).collect();
-    Ok(Some(scan_json(parsed, &format!("transient_{}_0", query.from.alias), &columns, &sources, &plan)))
-}
-
 /// `EXPLAIN` with a statement.
 pub(super) async fn explain(
     engine: &Arc<Engine>,
@@ -362,13 +321,18 @@ pub(super) async fn explain(
     explained: &Parsed,
     request: &Request,
 ) -> Result<Json, Fault> {
-    let is_query =
-        matches!(explained.statement, Statement::Query(_) | Statement::CreateAs(_) | Statement::InsertInto { .. });
-    if !is_query {
-        return Err(Fault::statement(NOT_A_QUERY));
-    }
-    if let Some(description) = Box::pin(scan_description(engine, explained, request)).await? {
+    if let Statement::Select(query) = &explained.statement {
+        let asked = Asked::without_client(query, &request.session, &request.actor);
+        let description = match Box::pin(engine.explain_pull(asked)).await? {
+            Some((columns, sources, plan)) => {
+                scan_json(explained, "transient_0", &columns, &sources.iter().collect(), &plan)
+            }
+            None => without_plan(explained),
+        };
         return Ok(entity("queryDescription", parsed, json!({ "queryDescription": description })));
+    }
+    if !matches!(explained.statement, Statement::Query(_)) && !explained.statement.starts_query() {
+        return Err(Fault::statement(NOT_A_QUERY));
     }
     if Box::pin(engine.infers_columns(explained, &request.actor)).await? {
         return Ok(entity("queryDescription", parsed, json!({ "queryDescription": without_plan(explained) })));

@@ -9,13 +9,17 @@ use super::protobuf::Messages;
 use super::query::{End, Extensions, Item, Rows};
 use super::value;
 use crate::catalog::Column;
+use crate::catalog::schema::retyped;
 use crate::json::Text;
 use crate::server::fault::Fault;
 use crate::server::waiting::Peak;
 use crate::server::warnings::{added_to, members};
+use crate::types::SqlType;
 
 /// The member of a header for [`Rows::confirms_partitions`]. Earlier releases ignore a request for partitions.
 pub(crate) const PARTITIONS_CONFIRMED: &str = "partitionsConfirmed";
+/// The query of a request for warnings with their codes. Servers of earlier releases expect only the texts.
+pub(crate) const WITH_DIAGNOSTICS: &str = "diagnostics";
 
 /// The form of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +86,9 @@ impl Writer {
             if extensions.progress && !rows.labels.is_empty() {
                 header["columnLabels"] = rows.labels.as_slice().into();
             }
+            if extensions.progress && !self.columns.iter().all(|column| column.field.sql_type.is_of_ksqldb()) {
+                header["standardTypes"] = self.columns.iter().map(|column| column.field.sql_type.to_string()).collect();
+            }
             if extensions.spellings {
                 header["fieldSpellings"] = rows.spellings.to_json();
             }
@@ -93,8 +100,10 @@ impl Writer {
             }
             added_to(&header, &rows.warnings)
         };
+        // The clients of ksqlDB parse these types.
+        let columns = retyped(&self.columns, SqlType::in_ksqldb);
         if matches!(self.form, Form::Objects | Form::Protobuf) {
-            let schema: Vec<String> = self.columns.iter().map(ToString::to_string).collect();
+            let schema: Vec<String> = columns.iter().map(ToString::to_string).collect();
             let mut header = json!({ "queryId": id.unwrap_or_default(), "schema": schema.join(", ") });
             if let Some(messages) = &self.messages {
                 header["protoSchema"] = messages.schema().into();
@@ -102,7 +111,7 @@ impl Writer {
             return format!("{}{{\"header\":{}}}", self.opening, with_warnings(header));
         }
         let names: Vec<&str> = self.columns.iter().map(|column| column.field.name.as_str()).collect();
-        let types: Vec<String> = self.columns.iter().map(|column| column.field.sql_type.to_string()).collect();
+        let types: Vec<String> = columns.iter().map(|column| column.field.sql_type.to_string()).collect();
         let header = with_warnings(json!({ "queryId": id, "columnNames": names, "columnTypes": types }));
         if self.form == Form::Delimited { format!("{header}\n") } else { format!("{}{header}", self.opening) }
     }

@@ -40,7 +40,12 @@ pub(super) async fn answer(
 ) -> Result<Json, Fault> {
     let (state, actor) = (engine.journal.state(), &request.actor);
     Ok(match subject {
-        Listing::Streams | Listing::Tables => {
+        Listing::Views => {
+            let visible = state.catalog.views().values().filter(|view| state.sees_view(actor, view));
+            let views = Vec::from_iter(visible.map(|view| json!({ "name": view.name, "query": view.query.text })));
+            entity("views", parsed, json!({ "views": views }))
+        }
+        Listing::Streams | Listing::Tables | Listing::MaterializedViews => {
             let kind = if subject == Listing::Streams { SourceKind::Stream } else { SourceKind::Table };
             if is_extended {
                 return describe::sources(engine, actor, parsed, kind, true).await;
@@ -103,7 +108,11 @@ fn warnings(engine: &Engine, reports: &Reports, actor: &Actor, state: &Metastore
     let pushes = engine.pushes.texts(actor);
     let of_persistent = seen.iter().flat_map(|id| engine.event_time_warnings(id));
     let of_pushes = pushes.iter().flat_map(|(id, _)| engine.log.warnings_of(id, true));
-    objects(stopped.into_iter().chain(failed).chain(of_persistent).chain(of_pushes))
+    let outdated = seen.iter().filter(|id| state.queries[**id].plan.is_outdated_view()).map(|id| {
+        let message = format!("{id} was planned by an earlier release, and can differ from its query");
+        Diagnostic::warning("view_outdated", *id, message).with_remedy("Drop the view, and create it again")
+    });
+    objects(stopped.into_iter().chain(failed).chain(outdated).chain(of_persistent).chain(of_pushes))
 }
 
 /// The topics of which a group has read something.

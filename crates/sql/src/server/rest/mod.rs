@@ -22,8 +22,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use cluster_status::WITH_DIAGNOSTICS;
-pub(crate) use form::{Form, PARTITIONS_CONFIRMED};
+pub(crate) use form::{Form, PARTITIONS_CONFIRMED, WITH_DIAGNOSTICS};
 use ottla_audit::Action;
 use ottla_client::rights::Actor;
 use ottla_env::{task, time};
@@ -35,7 +34,6 @@ use ottla_journal::Keeper;
 use ottla_metrics::Exposition;
 use parking_lot::Mutex;
 pub(crate) use query::{End, Item, Rows};
-pub(crate) use select::labels;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

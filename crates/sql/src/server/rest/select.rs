@@ -9,9 +9,8 @@ use tokio::sync::mpsc;
 use super::query::{Item, Rows};
 use super::{Body, Form, statements, texts};
 use crate::ast::Statement;
-use crate::catalog::Column;
-use crate::parser::{ParseError, parse_with_clauses};
-use crate::planner::{GENERATED, Mistakes};
+use crate::parser::{ParseError, parse};
+use crate::planner::Mistakes;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::print::Print;
@@ -24,17 +23,6 @@ pub(super) enum Selected {
     Rows(Rows),
     /// `PRINT`.
     Print(Print),
-}
-
-/// The column names, with each generated one replaced by its expression. Empty if none can be replaced.
-pub(crate) fn labels(columns: &[Column], texts: &[String]) -> Vec<String> {
-    let mut texts = texts.iter();
-    let names = columns.iter().map(|column| &column.field.name);
-    // A source can have such names too.
-    if texts.len() == 0 || names.clone().filter(|name| name.starts_with(GENERATED)).count() != texts.len() {
-        return Vec::new();
-    }
-    names.filter_map(|name| if name.starts_with(GENERATED) { texts.next() } else { Some(name) }).cloned().collect()
 }
 
 impl Body {
@@ -69,7 +57,7 @@ impl Body {
         let (session, variables) = (self.session()?, texts(self.session_variables.clone()));
         let refused = |error: ParseError| Fault::statement(error.to_string()).of_statement(&self.ksql, &[]);
         let types = engine.journal.state().catalog.types().clone();
-        let (parsed, clauses) = parse_with_clauses(&self.ksql, &types, &variables).map_err(refused)?;
+        let parsed = parse(&self.ksql, &types, &variables).map_err(refused)?;
         let [parsed] = parsed.as_slice() else {
             return Err(Fault::request(format!(
                 "The request contains {} statements, but must contain exactly one",
@@ -81,19 +69,14 @@ impl Body {
                 Mistakes::of_statement(&parsed.statement, &engine.journal.state().catalog, &engine.functions);
             mistakes.retain(|warning| !rows.warnings.contains(warning));
             rows.warnings.extend(mistakes);
-            if rows.labels.is_empty() {
-                rows.labels =
-                    labels(&rows.columns, &clauses.outer.last().map_or(&clauses, |(_, outermost)| outermost).labels);
-            }
             Selected::Rows(rows)
         };
         match &parsed.statement {
-            Statement::Query(query) if query.emit.is_none() => {
+            Statement::Select(query) => {
                 let now_ms = ottla_env::time::wall_clock_ms();
-                let asked =
-                    Asked { parsed, clauses: &clauses, session: &session, actor, login, form, progress, now_ms };
-                let rows = engine.pull(asked, query).await;
-                rows.map(annotated).map_err(|fault| fault.of_statement(&parsed.text, &[]))
+                let asked = Asked { query, session: &session, actor, login, form, progress, now_ms };
+                let rows = engine.pull(asked).await;
+                rows.map(Selected::Rows).map_err(|fault| fault.of_statement(&parsed.text, &[]))
             }
             Statement::Query(_) => engine.push(parsed, &session, actor, login).await.map(annotated),
             Statement::Print { topic, from_beginning, interval, limit } => {

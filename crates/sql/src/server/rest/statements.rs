@@ -194,7 +194,7 @@ async fn one(
         | Statement::Describe(Description::Connector(_)) => {
             Some(super::connectors::answer(engine, parsed, request).await?)
         }
-        Statement::Query(_) | Statement::Print { .. } => {
+        Statement::Query(_) | Statement::Select(_) | Statement::Print { .. } => {
             return Err(Fault::other_endpoint(format!(
                 "/ksql does not return rows. Send this statement to /query: {}",
                 parsed.text
@@ -230,7 +230,7 @@ async fn one(
                 Ok(executed) => executed,
                 Err(fault) => return Err(Box::pin(describe::with_topic_hint(engine, parsed, request, fault)).await),
             };
-            let has_select = matches!(parsed.statement, Statement::CreateAs(_) | Statement::InsertInto { .. });
+            let has_select = parsed.statement.starts_query();
             let query = status.query.as_deref().filter(|_| has_select);
             let after = engine.journal.state();
             let (read, written) = query.map(|id| after.topics_of(id)).unwrap_or_default();
@@ -276,8 +276,8 @@ pub(super) fn all_statuses(engine: &Engine) -> Json {
 /// The name of a statement in error messages.
 pub(super) fn kind(statement: &Statement) -> &'static str {
     match statement {
-        Statement::Query(_) => "Query",
-        Statement::CreateSource(_) | Statement::CreateAs(_) => "Create",
+        Statement::Query(_) | Statement::Select(_) => "Query",
+        Statement::CreateSource(_) | Statement::CreateAs(_) | Statement::CreateView(_) => "Create",
         Statement::InsertInto { .. } | Statement::InsertValues(_) => "Insert",
         Statement::List { .. } => "List",
         Statement::Describe(_) => "Describe",

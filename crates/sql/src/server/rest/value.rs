@@ -16,6 +16,7 @@ pub(super) fn row(values: &[Value], columns: &[Column], text: &mut Text<'_>) {
 
 /// A type as `DESCRIBE` has it.
 pub(super) fn schema(sql_type: &SqlType) -> Json {
+    let sql_type = &sql_type.in_ksqldb();
     let fields = match sql_type {
         SqlType::Struct(fields) => {
             fields.iter().map(|field| json!({ "name": field.name, "schema": schema(&field.sql_type) })).collect()

@@ -3,10 +3,10 @@
 use std::ops::RangeInclusive;
 
 use super::Template;
-use crate::time::calendar::{DAY_MS, Day, day_of_week, days_of_month, is_leap_year};
+use crate::time::calendar::{Day, day_of_week, days_of_month, is_leap_year};
 use crate::time::fields::Field;
 use crate::time::pattern::Style;
-use crate::time::{TimeError, names};
+use crate::time::{DAY_MICROS, TimeError, names};
 
 /// What a part of a format matches.
 #[derive(Debug, Clone, Copy)]
@@ -23,6 +23,7 @@ pub(super) enum Token {
 fn width(pattern: &str) -> Option<usize> {
     match pattern {
         "YYYY" | "IYYY" => Some(4),
+        "US" => Some(6),
         "DDD" | "MS" => Some(3),
         "ID" | "Q" => Some(1),
         "MONTH" | "MON" | "DAY" | "DY" | "AM" | "PM" => None,
@@ -50,10 +51,8 @@ fn value(pattern: &str, text: &str, has_fixed_width: bool) -> Option<(i64, usize
         ("YY", ..4, ..70 | 100..520) => number + 2000,
         ("YY", ..4, 70..100) => number + 1900,
         ("YY", ..4, _) => number + 1000,
-        ("MS", 1, _) => number * 100,
-        ("MS", 2, _) => number * 10,
-        // PostgreSQL rejects such microseconds, but earlier releases accepted them.
-        ("MS", 4.., _) => digits[..3].parse().ok()?,
+        // PostgreSQL rejects `MS` with more than three digits, but earlier releases accepted them.
+        ("MS" | "US", ..) => format!("{digits:0<6.6}").parse().ok()?,
         _ => number,
     };
     Some((number, digits.len()))
@@ -100,7 +99,7 @@ impl Values {
         Ok(Day { year, month, day: self.get(&["DD"], 1..=days_of_month(year, month))? }.to_epoch())
     }
 
-    fn ms_of_day(&self) -> Result<i64, String> {
+    fn micros_of_day(&self) -> Result<i64, String> {
         const HOUR: &[&str] = &["HH24", "HH12", "HH"];
         let hour = if self.has(HOUR) && self.has(&["HH12", "HH", "AM", "PM"]) {
             self.get(HOUR, 1..=12)? % 12 + 12 * self.get(&["AM", "PM"], 0..=1)?
@@ -108,14 +107,15 @@ impl Values {
             self.get(HOUR, 0..=23)?
         };
         let seconds = (hour * 60 + self.get(&["MI"], 0..=59)?) * 60 + self.get(&["SS"], 0..=59)?;
-        Ok(seconds * 1_000 + self.get(&["MS"], 0..=999)?)
+        Ok(seconds * 1_000_000 + self.get(&["MS", "US"], 0..=999_999)?)
     }
 }
 
 impl Template {
-    /// Parses a text with a format of [`Self::postgresql`]. The text needs a year.
+    /// Parses a text with a format of [`Self::postgresql`]. Returns microseconds. The text needs a year.
     pub(crate) fn parse_leniently(&self, text: &str) -> Result<i64, TimeError> {
-        let timestamp = self.values(text).and_then(|values| Ok(values.epoch_day()? * DAY_MS + values.ms_of_day()?));
+        let timestamp =
+            self.values(text).and_then(|values| Ok(values.epoch_day()? * DAY_MICROS + values.micros_of_day()?));
         timestamp.map_err(|cause| TimeError(format!("Cannot read '{text:.100}' with its format: {cause}")))
     }
 

@@ -203,7 +203,10 @@ impl<'a> Adopter<'a> {
         let (schema, shape) = match self.declarations.find(scope, name) {
             Some((full_name, Declaration::Message(message))) => self.message(&full_name, message, target)?,
             Some((full_name, Declaration::Enum(declared))) => (self.enumeration(&full_name, declared), Shape::Enum),
-            Some((_, Declaration::Known(known))) => known_message(known, meta),
+            Some((_, Declaration::Known(known))) => match known_message(known, meta) {
+                (schema, Shape::Timestamp) if self.options.is_reader => (schema, Shape::ExactTimestamp),
+                other => other,
+            },
             None => return Err(DataError::new(format!("{name} cannot be converted to a Connect schema"))),
         };
         Ok((schema.optional(), shape))

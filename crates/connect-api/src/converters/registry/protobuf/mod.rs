@@ -52,7 +52,7 @@ pub(in crate::converters) static CLASS: ConverterClass = ConverterClass {
 };
 
 pub(super) fn converter(config: &Config, registry: Registry) -> Result<Arc<dyn Converter>, DataError> {
-    let options = Options::new(config)?;
+    let options = Options { is_reader: registry.target.is_some(), ..Options::new(config)? };
     // Without the label `optional`, readers would see a null as zero.
     let adds_labels = registry.may_register && !options.has_wrappers && !config.is_set(&options::OPTIONAL);
     Ok(Arc::new(ProtobufConverter {

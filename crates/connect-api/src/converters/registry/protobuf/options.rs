@@ -76,7 +76,7 @@ pub(in crate::converters) struct Options {
     pub(super) null_is_default: bool,
     /// Whether a null array or map becomes an empty one.
     pub(super) allows_loss: bool,
-    /// Set by `SchemaTranslator::for_reader`.
+    /// Set by `SchemaTranslator::for_reader`, and in the converter of a SQL query.
     pub(in crate::converters) is_reader: bool,
 }
 

@@ -88,7 +88,10 @@ fn scalar(shape: &Shape, schema: &Schema, json: &Json) -> Option<Value> {
             let seconds = (part("hours")? * 60 + part("minutes")?) * 60 + part("seconds")?;
             Value::Int32(i32::try_from(seconds * 1_000 + part("nanos")? / 1_000_000).ok()?)
         }
-        (Shape::Timestamp, _) => Value::Int64(timestamp(json.as_str()?)?),
+        (Shape::ExactTimestamp, _) if json.as_str()?.len() > "2026-12-22T10:11:12.013Z".len() => {
+            Value::String(json.as_str()?.to_owned())
+        }
+        (Shape::Timestamp | Shape::ExactTimestamp, _) => Value::Int64(timestamp(json.as_str()?)?),
         (Shape::Enum, Type::Int32) => Value::Int32(match json {
             Json::String(constant) => schema.parameters.get(&format!("{ENUM}.{constant}"))?.parse().ok()?,
             json => i32::try_from(whole(json)?).ok()?,

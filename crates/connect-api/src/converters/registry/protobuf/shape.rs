@@ -17,6 +17,8 @@ pub(super) enum Shape {
     Time,
     /// `google.protobuf.Timestamp`, which is text.
     Timestamp,
+    /// The same for SQL, which gets the text itself if that has more digits than milliseconds.
+    ExactTimestamp,
     /// An array.
     Array(Box<Shape>),
     /// A map: an object whose keys are strings.

@@ -147,7 +147,9 @@ fn scalar(shape: &Shape, schema: &Schema, value: &Value) -> Option<Json> {
                 [whole("hours", ms / 3_600_000), whole("minutes", ms / 60_000 % 60), whole("seconds", ms / 1_000 % 60)];
             Json::Object(parts.into_iter().chain([nanos]).collect())
         }
-        (Shape::Timestamp, _, Value::Int64(ms)) => Json::String(Moment::from_ms(*ms).to_string()),
+        (Shape::Timestamp | Shape::ExactTimestamp, _, Value::Int64(ms)) => {
+            Json::String(Moment::from_ms(*ms).to_string())
+        }
         (Shape::Enum, _, Value::String(constant)) => Json::String(constant.clone()),
         (Shape::Enum, _, Value::Int32(number)) => Json::Number((*number).into()),
         (Shape::Wrapped, _, value) => Json::Object(vec![("value".to_owned(), scalar(&Shape::Scalar, schema, value)?)]),

@@ -7,8 +7,8 @@ use std::hash::BuildHasher;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::blocks::Blocks;
-use super::memory::{Memory, weight};
 use super::packed_key::PackedKey;
+use crate::scan::weight;
 use crate::value::Value;
 
 /// The size of a key's slot in the table, with the unused slots and those of the old table during a resize.
@@ -25,7 +25,7 @@ pub(super) struct KeySet {
     /// The hash and number of each key.
     table: HashTable<(u32, u32)>,
     hasher: DefaultHashBuilder,
-    /// What the keys have added to the memory of the query.
+    /// The memory of the keys.
     pub(super) bytes: usize,
 }
 
@@ -36,7 +36,7 @@ fn table_hash(hash: u32) -> u64 {
 
 impl KeySet {
     /// Returns the number of a key, and whether it is new.
-    pub(super) fn insert(&mut self, key: &[Value], memory: &mut Memory, what: &str) -> Result<(usize, bool), String> {
+    pub(super) fn insert(&mut self, key: &[Value]) -> Result<(usize, bool), String> {
         let packed = PackedKey::new(key);
         let hash = match &packed {
             Some(packed) => self.hasher.hash_one(packed),
@@ -49,9 +49,8 @@ impl KeySet {
         if let Some((_, number)) = self.table.find(table_hash(hash), |(other, at)| *other == hash && is_equal(*at)) {
             return Ok((*number as usize, false));
         }
-        let number = u32::try_from(self.table.len()).map_err(|_| format!("The query has too many {what}"))?;
+        let number = u32::try_from(self.table.len()).map_err(|_| "The query has too many groups")?;
         let bytes = if packed.is_some() { size_of::<Key>() + SLOT_BYTES } else { weight(key) };
-        memory.grow(bytes, what)?;
         self.bytes += bytes;
         self.keys.push([packed.map_or_else(|| Key::Values(key.into()), Key::Packed)].into_iter());
         self.table.insert_unique(table_hash(hash), (hash, number), |(hash, _)| table_hash(*hash));
@@ -68,10 +67,6 @@ impl KeySet {
             Key::Values(values) => values.to_vec(),
         }
     }
-
-    pub(super) fn count(&self) -> usize {
-        self.table.len()
-    }
 }
 
 #[cfg(test)]
@@ -87,21 +82,20 @@ mod tests {
         values.extend(["1.0", "1.00"].map(|text| Value::Decimal(text.parse().unwrap())));
         for number in [0, 1, -1] {
             values.extend([Value::Integer(number), Value::Time(number), Value::Date(number)]);
-            values.extend([Value::Bigint(number.into()), Value::Timestamp(number.into())]);
+            values.extend([Value::Bigint(number.into()), Value::Micros(number.into())]);
         }
         values.extend(["\0", "\u{1}", "\u{6}\0", "é"].map(Value::string));
         values.extend((0..=32).chain([256, 257]).map(|length| Value::string("a".repeat(length))));
 
         let (mut set, mut expected) = (KeySet::default(), BTreeMap::new());
-        let mut memory = Memory::new(usize::MAX, Box::new(|_, _| Ok(())));
         for first in values.iter().chain(&values) {
             for second in &values {
                 let (key, count) = (vec![first.clone(), second.clone()], expected.len());
                 let number = *expected.entry(key.clone()).or_insert(count);
-                assert_eq!(set.insert(&key, &mut memory, "groups"), Ok((number, number == count)), "{key:?}");
+                assert_eq!(set.insert(&key), Ok((number, number == count)), "{key:?}");
                 assert_eq!(set.get(number), key);
             }
         }
-        assert_eq!((set.count(), size_of::<Key>()), (expected.len(), 32));
+        assert_eq!((set.table.len(), size_of::<Key>()), (expected.len(), 32));
     }
 }

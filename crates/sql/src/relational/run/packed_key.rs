@@ -41,7 +41,7 @@ impl PackedKey {
                 Value::String(text) => put(&[STRING, u8::try_from(text.len()).ok()?], text.as_bytes()),
                 Value::Time(time) => put(&[TIME], &time.to_le_bytes()),
                 Value::Date(days) => put(&[DATE], &days.to_le_bytes()),
-                Value::Timestamp(time) => put(&[TIMESTAMP], &time.to_le_bytes()),
+                Value::Micros(time) => put(&[TIMESTAMP], &time.to_le_bytes()),
                 _ => None,
             }?;
         }
@@ -70,7 +70,7 @@ fn next_value(bytes: &mut &[u8]) -> Option<Value> {
         }
         TIME => Value::Time(i32::from_le_bytes(take(bytes)?)),
         DATE => Value::Date(i32::from_le_bytes(take(bytes)?)),
-        TIMESTAMP => Value::Timestamp(i64::from_le_bytes(take(bytes)?)),
+        TIMESTAMP => Value::Micros(i64::from_le_bytes(take(bytes)?)),
         _ => return None,
     })
 }

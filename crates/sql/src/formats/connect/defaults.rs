@@ -1,0 +1,116 @@
+//! [`Defaults`]: the values of columns that an older Avro record has no field for.
+
+use std::sync::{Arc, OnceLock};
+
+use ottla_connect_api::SchemaStore;
+use ottla_connect_api::data::{Schema, Type};
+use ottla_env::task;
+use ottla_schemas::SchemaType;
+use ottla_streams::runtime::work_memory::request;
+
+use super::{ReaderSchema, WatchedRegistry, is_field_of, read};
+use crate::formats::{FormatError, FormatName, Layout, Part};
+use crate::types::{Field, SqlType};
+use crate::value::Value;
+
+/// The defaults in the latest schema of a topic. They are requested when a record first lacks a column.
+#[derive(Debug)]
+pub(super) struct Defaults {
+    registry: Arc<dyn SchemaStore>,
+    part: Part,
+    is_unwrapped: bool,
+    /// The columns and fields that are read.
+    used: Vec<Field>,
+    latest: OnceLock<Option<Arc<ReaderSchema>>>,
+}
+
+/// The schema of the field for a column.
+fn field_of<'s>(schema: &'s Schema, column: &Field) -> Option<&'s Schema> {
+    schema.fields().iter().find(|field| is_field_of(&field.name, &column.name)).map(|field| &*field.schema)
+}
+
+/// Whether a struct of the writer has fewer fields than are read. The fields that are not read have no name.
+fn lacks_field(used: &[Field], writer: &Schema) -> bool {
+    let lacks_nested = |column: &Field| {
+        let (mut sql_type, mut depth) = (&column.sql_type, 0);
+        while let SqlType::Array(inner) | SqlType::Map(_, inner) = sql_type {
+            (sql_type, depth) = (inner, depth + 1);
+        }
+        let SqlType::Struct(fields) = sql_type else { return false };
+        let own = (0..depth).fold(field_of(writer, column), |schema, _| schema.and_then(element));
+        own.is_some_and(|own| lacks_field(fields, own))
+    };
+    writer.fields().iter().filter(|field| !field.name.is_empty()).count() < used.len() || used.iter().any(lacks_nested)
+}
+
+fn element(schema: &Schema) -> Option<&Schema> {
+    if let Type::Array(inner) | Type::Map(_, inner) = &schema.kind { Some(inner) } else { None }
+}
+
+fn complete_row(columns: &[Field], writer: &Schema, latest: &Schema, row: &mut [Value]) {
+    for (column, value) in columns.iter().zip(row) {
+        match (field_of(writer, column), field_of(latest, column)) {
+            (Some(writer), Some(latest)) => complete(&column.sql_type, writer, latest, value),
+            (None, Some(latest)) if let Some(default) = &latest.default => {
+                let default = read::value(&column.sql_type, latest, default, Part::Value, None, &String::new);
+                *value = default.unwrap_or(Value::Null);
+            }
+            _ => {}
+        }
+    }
+}
+
+fn complete(sql_type: &SqlType, writer: &Schema, latest: &Schema, value: &mut Value) {
+    match (sql_type, value, element(writer).zip(element(latest))) {
+        (SqlType::Struct(fields), Value::Struct(row), _) => complete_row(fields, writer, latest, Arc::make_mut(row)),
+        (SqlType::Array(inner), Value::Array(all), Some((writer, latest))) => {
+            Arc::make_mut(all).iter_mut().for_each(|one| complete(inner, writer, latest, one));
+        }
+        (SqlType::Map(_, inner), Value::Map(all), Some((writer, latest))) => {
+            Arc::make_mut(all).iter_mut().for_each(|(_, one)| complete(inner, writer, latest, one));
+        }
+        _ => {}
+    }
+}
+
+impl Defaults {
+    pub(super) fn new(layout: &Layout, registry: Option<&Arc<dyn SchemaStore>>, used: &[Field]) -> Option<Self> {
+        let registry = WatchedRegistry::new(Arc::clone(registry.filter(|_| layout.format.name() == FormatName::Avro)?));
+        let used = match used {
+            [Field { sql_type: SqlType::Struct(fields), .. }] if layout.is_unwrapped() => fields.to_vec(),
+            _ if layout.is_unwrapped() => return None,
+            _ => used.to_vec(),
+        };
+        Some(Self { registry, part: layout.part, is_unwrapped: layout.is_unwrapped(), used, latest: OnceLock::new() })
+    }
+
+    /// Completes the row of a record.
+    pub(super) fn fill(
+        &self,
+        topic: &str,
+        columns: &[Field],
+        writer: &Schema,
+        row: &mut [Value],
+    ) -> Result<(), FormatError> {
+        if !lacks_field(&self.used, writer) {
+            return Ok(());
+        }
+        if self.latest.get().is_none() {
+            let latest = task::wait(request(self.registry.latest(&self.part.subject(topic))));
+            let latest = latest.map_err(|error| FormatError::Registry(error.message))?;
+            // A schema without a Connect form has no usable defaults.
+            let reader = latest.filter(|(_, stored)| stored.0 == SchemaType::Avro).and_then(|(_, stored)| {
+                ReaderSchema::new(topic, FormatName::Avro, stored, None, &*self.registry).ok()?
+            });
+            self.latest.get_or_init(|| reader);
+        }
+        match (self.latest.get().and_then(Option::as_ref), columns, row) {
+            (Some(latest), [only], [value]) if self.is_unwrapped => {
+                complete(&only.sql_type, writer, &latest.schema, value)
+            }
+            (Some(latest), _, row) => complete_row(columns, writer, &latest.schema, row),
+            _ => {}
+        }
+        Ok(())
+    }
+}

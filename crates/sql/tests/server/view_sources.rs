@@ -1,0 +1,104 @@
+//! What queries and views do when their sources are plain views, are large, or have lost records.
+
+use ottla_client::TopicPartition;
+use serde_json::json;
+
+use crate::server::event_time::explain;
+use crate::server::scans::{check, response, topic};
+use crate::server::support::{Cluster, eventually, with_node};
+use crate::server::views::refusal;
+
+const TABLE: &str = "CREATE TABLE b (k STRING PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='b', VALUE_FORMAT='JSON');";
+
+async fn create(cluster: &Cluster, rows: &[(&str, usize)]) {
+    cluster.create("b", 1).await;
+    cluster.produce("b", &Vec::from_iter(rows.iter().map(|(key, n)| (*key, json!({ "n": n }).to_string())))).await;
+}
+
+#[test]
+fn a_plain_view_is_a_named_query_that_survives_a_restart() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        create(&cluster, &[("a", 1), ("b", 2)]).await;
+        sql.execute(&format!(
+            "{TABLE} CREATE VIEW doubled (id, n) AS SELECT k, 2 * n FROM b;
+             CREATE VIEW large AS SELECT * FROM doubled WHERE n > 2;
+             CREATE MATERIALIZED VIEW t AS SELECT SUM(n) total FROM doubled;"
+        ))
+        .await;
+        sql.server.stop().await;
+
+        let sql = cluster.sql(&[]).await;
+        topic(&cluster, "other", &[r#"{"id":1,"ID":2}"#]).await;
+        sql.execute("CREATE VIEW spelled AS SELECT id AS n FROM other;").await;
+        check(&sql, json!({}), &[("* FROM large", r#"["b",4]"#), ("* FROM spelled", "[1]")]).await;
+        sql.has("SELECT * FROM t;", &[json!([6])]).await;
+        assert_eq!(sql.execute("SHOW VIEWS;").await[0]["views"][1]["name"], "LARGE");
+        for (statement, cause) in [
+            ("DROP VIEW doubled;", "LARGE"),
+            ("DROP VIEW t;", "DROP MATERIALIZED VIEW"),
+            ("CREATE VIEW b AS SELECT 1;", "name is taken"),
+            ("CREATE VIEW other AS SELECT 1;", "would hide the topic other"),
+            ("CREATE VIEW v AS SELECT nothing FROM b;", "`NOTHING` does not exist"),
+            ("CREATE OR REPLACE VIEW large AS SELECT * FROM large;", "cannot read itself"),
+            ("CREATE OR REPLACE VIEW doubled AS SELECT 1 n;", "keeps its result"),
+        ] {
+            let message = refusal(&sql, statement).await;
+            assert!(message.contains(cause), "{statement} {message}");
+        }
+        sql.execute("DROP VIEW large; DROP VIEW IF EXISTS large;").await;
+        check(&sql, json!({}), &[("* FROM large", "does not exist")]).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_table_that_exceeds_the_memory_of_a_query_is_read_in_several_passes() {
+    with_node(async |cluster| {
+        let (sql, keys) = (cluster.sql(&[]).await, Vec::from_iter((0..10_000).map(|key| key.to_string())));
+        create(&cluster, &Vec::from_iter([1, 3].iter().flat_map(|n| keys.iter().map(|key| (key.as_str(), *n))))).await;
+        sql.execute(TABLE).await;
+        let cases = [("COUNT(*), SUM(n) FROM b", "[10000,30000]"), ("COUNT(*) FROM b WHERE n = 1", "[0]")];
+        check(&sql, json!({ "ottla.sql.query.memory.max.bytes": 200_000 }), &cases).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_view_of_a_table_that_has_lost_records_must_accept_that() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        create(&cluster, &[("a", 1), ("b", 2)]).await;
+        cluster.admin().await.delete_records(&[(TopicPartition::new("b", 0), 1)].into()).await.unwrap();
+        sql.execute(TABLE).await;
+        let message = refusal(&sql, "CREATE MATERIALIZED VIEW t AS SELECT k FROM b;").await;
+        assert!(message.contains("ALLOW_INCOMPLETE_TABLES=true"), "{message}");
+        sql.execute("CREATE MATERIALIZED VIEW t WITH (ALLOW_INCOMPLETE_TABLES=true) AS SELECT k FROM b;").await;
+        sql.has("SELECT * FROM t;", &[json!(["b"])]).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_view_does_not_return_the_rows_of_a_deleted_topic() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        create(&cluster, &[("a", 1)]).await;
+        let view = "CREATE MATERIALIZED VIEW t AS SELECT k FROM b;";
+        sql.execute(&format!("{TABLE} {view}")).await;
+        sql.has("SELECT * FROM t;", &[json!(["a"])]).await;
+        cluster.admin().await.delete_topics(&["b".to_owned()]).await.unwrap().remove("b").unwrap().unwrap();
+        create(&cluster, &[("b", 2)]).await;
+        let is_refused = async || response(&sql, "* FROM t", &json!({})).await.contains("the topic b was recreated");
+        eventually("the view is refused", is_refused).await;
+        eventually("the view stops", async || explain(&sql).await["queryDescription"]["state"] == "ERROR").await;
+        sql.server.stop().await;
+
+        let sql = cluster.sql(&[]).await;
+        let is_refused = async || response(&sql, "* FROM t", &json!({})).await.contains("the topic b was recreated");
+        eventually("the view is refused after a restart", is_refused).await;
+        sql.execute(&format!("DROP MATERIALIZED VIEW t; {view}")).await;
+        sql.has("SELECT * FROM t;", &[json!(["b"])]).await;
+        sql.server.stop().await;
+    });
+}
