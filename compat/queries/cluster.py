@@ -1,14 +1,16 @@
 """The processes under test: one node, and standalone SQL servers."""
 
+import json
 import re
 import shutil
 import signal
 from collections.abc import Mapping
 from contextlib import ExitStack
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
-from launcher import DevNode, HttpError, request, sql
+from launcher import DevNode, HttpError, fetch, sql
 
 from .generate import Disruption, Setup
 from .topics import Broker
@@ -26,9 +28,16 @@ NODE_PROPERTIES = {
 
 
 class RequestError(Exception):
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
-        self.status = status
+    def __init__(self, statement: object, status: int, reason: str) -> None:
+        super().__init__(f"{statement} failed: {reason}")
+        self.status, self.reason = status, reason
+
+
+def message_of(body: str) -> str:
+    try:
+        return str(json.loads(body)["message"])[:600]
+    except ValueError, KeyError, TypeError:
+        return body[:600]
 
 
 class SqlServer(sql.SqlServer):
@@ -45,22 +54,23 @@ class SqlServer(sql.SqlServer):
         super().__init__(path, binary, node, properties)
         self.properties["ksql.advertised.listener"] = self.url
 
-    def post(self, path: str, body: Mapping[str, object]) -> Any:
+    def post(self, path: str, body: Mapping[str, object]) -> bytes:
         try:
-            return request("POST", self.url + path, body)
+            return fetch("POST", self.url + path, body)
         except HttpError as error:
-            raise RequestError(error.status, f"{body['ksql']} failed: {error.body[:600]}") from None
+            raise RequestError(body["ksql"], error.status, message_of(error.body)) from None
 
     def execute(self, statements: str, properties: Mapping[str, object] | None = None, after: int = -1) -> Any:
         """Returns the last result. The server first applies the command with the sequence number `after`."""
         body = {"ksql": statements, "streamsProperties": properties or {}, "commandSequenceNumber": after}
-        return self.post("/ksql", body)[-1]
+        return json.loads(self.post("/ksql", body))[-1]
 
     def query(self, query: str, properties: Mapping[str, object] | None = None) -> list[Any]:
         """Returns the objects of the response: the header, rows and warnings."""
-        parts: list[Any] = self.post("/query?warnings=true", {"ksql": query, "streamsProperties": properties or {}})
+        response = self.post("/query?warnings=true", {"ksql": query, "streamsProperties": properties or {}})
+        parts: list[Any] = json.loads(response, parse_float=Decimal)
         if errors := [part for part in parts if "errorMessage" in part]:
-            raise RequestError(500, f"{query} failed: {errors[0]}")
+            raise RequestError(query, 500, message_of(json.dumps(errors[0]["errorMessage"])))
         return parts
 
     def pull(self, query: str, properties: Mapping[str, object] | None = None) -> list[list[Any]]:

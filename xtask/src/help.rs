@@ -121,7 +121,7 @@ Generated tests, each with [SEED|FIRST-LAST]... and its own --help:
   operators             operator actions; clients must be able to do what they can on Apache Kafka
   pipelines             database histories through change data capture into the JDBC, Iceberg and ClickHouse sinks
   queries               pipelines of persistent SQL queries, compared with batch queries in DuckDB
-  views                 materialized views and ad hoc queries, compared with DuckDB
+  views                 materialized views and ad hoc queries, compared with PostgreSQL
 
 Upgrades, examples and packaging:
   released-data         opens the data and backups of earlier releases, from the directory in RELEASED_DATA

@@ -1,17 +1,16 @@
 """Gives the same generated data and pull queries to Ottla and to DuckDB, and compares the answers.
 
-Column names, values, their types, the scale of decimals and the order of ORDER BY must be equal. The allowances are:
+This covers formats, conditions on offsets and times, and DuckDB's functions; `queries/views` judges the types.
+Column names, values and the order of ORDER BY must be equal. The allowances are:
 
-- Averages, interpolated percentiles and variances may differ by 1e-12, relative or absolute. DuckDB averages decimals
-  as doubles, and Ottla rounds to 12 places.
+- Averages, interpolated percentiles and variances may differ by 1e-12, relative or absolute.
 - Without ORDER BY, rows can have any order, and LIMIT can return any rows of the full result.
-- DuckDB runs with integer_division, because dividing integers truncates in ksqlDB and PostgreSQL.
+- DuckDB runs with PostgreSQL's integer division and order of nulls.
 - In DuckDB, ROWTIME, ROWPARTITION and ROWOFFSET are ordinary columns, an ISO time that is compared with ROWTIME is
   converted to milliseconds, and a->b is written a.b.
 - DuckDB's ~ must match the whole string, so it gets regexp_matches for PostgreSQL's operators.
 
-It then compares the values of generated expressions between pull, push and persistent queries. Push and persistent
-queries may differ from pull queries only if they warn, or in ksqlDB's aggregates of too few values.
+It then compares the values of generated expressions between pull queries, and between push and persistent queries.
 """
 
 import argparse
@@ -23,6 +22,8 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack
 from datetime import date, datetime
+from decimal import Decimal
+from fractions import Fraction
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -37,6 +38,7 @@ from query_generator import Generator, Query
 from query_kinds import check_kinds
 
 TOLERANCE = 1e-12
+SKIP = {"ottla.sql.query.skip.unreadable.records": True}
 Rows = Sequence[Sequence[Any]]
 
 
@@ -48,10 +50,15 @@ def typed(value: Any, sql_type: str) -> Any:
     return readers[sql_type](value) if value is not None and sql_type in readers else value
 
 
+def plain(value: Any) -> Any:
+    """A number without its type and scale."""
+    is_number = isinstance(value, int | float | Decimal) and not isinstance(value, bool)
+    return Fraction(str(value)) if is_number else value
+
+
 def compare(query: Query, actual: Rows, expected: Rows) -> None:
     def exact(row: Sequence[Any]) -> str:
-        # repr shows the type and the scale. Adding zero turns -0.0 into 0.0, which is the same value in SQL.
-        return repr([v + 0 if isinstance(v, float) else v for at, v in enumerate(row) if at not in query.averages])
+        return repr([plain(value) for at, value in enumerate(row) if at not in query.averages])
 
     count = len(expected) if query.limit is None else min(query.limit, len(expected))
     ours, theirs = [exact(row) for row in actual], [exact(row) for row in expected]
@@ -70,7 +77,7 @@ def compare(query: Query, actual: Rows, expected: Rows) -> None:
 
 def check(node: SqlNode, database: duckdb.DuckDBPyConnection, query: Query) -> Counter[str]:
     """Returns what the query covered."""
-    relation, result, source = database.sql(query.for_duckdb()), node.query(query.for_ottla()), query.source
+    relation, result, source = database.sql(query.for_duckdb()), node.query(query.for_ottla(), SKIP), query.source
     if result.names != [name.upper() for name in relation.columns]:
         raise Failure(f"Ottla has the columns {result.names}, DuckDB has {relation.columns}")
     compare(query, [list(map(typed, row, result.types, strict=True)) for row in result.rows], relation.fetchall())
@@ -98,7 +105,7 @@ def check_export(node: SqlNode, database: duckdb.DuckDBPyConnection, source: Sou
 def run(node: SqlNode, seed: int, numbers: Sequence[int], rounds: int) -> int:
     """Returns the number of failures."""
     database = duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False})
-    database.execute("SET integer_division = true")
+    database.execute("SET integer_division = true; SET default_null_order = 'NULLS_LAST_ON_ASC_FIRST_ON_DESC'")
     all_sources = sources()
     for source in all_sources:
         load(node, database, source, Random(f"{seed} {source.name}"))

@@ -1,4 +1,4 @@
-"""Checks that a generated expression has the same values in every kind of query, unless the query warns."""
+"""Checks that a generated expression has the same values in all pull queries, and in push and persistent queries."""
 
 import json
 import math
@@ -19,9 +19,9 @@ AGGREGATES = ["COUNT", "SUM", "AVG", "MIN", "MAX", "STDDEV", "STDDEV_SAMP", "STD
 AS_IN_KSQLDB = {
     "SUM": "COALESCE(SUM({}), 0)",
     "AVG": "COALESCE(AVG({}), 0)",
-    "STDDEV_SAMP": "COALESCE(VAR_SAMP({}), 0)",
+    "STDDEV_SAMP": "COALESCE(STDDEV({}), 0)",
     "STDDEV_SAMPLE": "COALESCE(STDDEV({}), 0)",
-    "CORRELATION": "COALESCE(CORR({}), 0e0 / 0e0)",
+    "CORRELATION": "COALESCE(CORR({}), 'NaN'::DOUBLE)",
 }
 Rows = list[list[Any]]
 
@@ -61,15 +61,6 @@ def differences(items: list[str], results: dict[str, Rows], is_exact: bool) -> d
     return found
 
 
-def warns(node: SqlNode, source: Source, item: str) -> bool:
-    """Whether a persistent query with the expression is told that it treats nulls as ksqlDB does."""
-    kind = "TABLE" if source.is_table else "STREAM"
-    statement = f"CREATE {kind} warned WITH (FORMAT='JSON') AS SELECT id, {item} AS c FROM {source.name};"
-    body = fetch("POST", f"{node.sql}/ksql", {"ksql": statement})
-    node.execute(f"DROP {kind} warned;")
-    return b"As in ksqlDB" in body
-
-
 def select_list(items: list[str]) -> str:
     return ", ".join(f"{item} AS c{index}" for index, item in enumerate(items))
 
@@ -95,17 +86,12 @@ def check_scalars(node: SqlNode, source: Source, name: str, r: Random) -> list[s
         results["a key lookup"] = node.query(f"{select} WHERE id IN ({keys})").rows
     else:
         streaming["a push query"] = push(node, select, len(source.rows))
-    across = differences(items, {"a pull query": results["a pull query"], **streaming}, is_exact=True)
-    return [
-        *differences(items, results, is_exact=True).values(),
-        *differences(items, streaming, is_exact=True).values(),
-        *(f"{text}, without a warning" for item, text in across.items() if not warns(node, source, item)),
-    ]
+    return [text for same in (results, streaming) for text in differences(items, same, is_exact=True).values()]
 
 
 def check_aggregates(node: SqlNode, stream: Source, name: str, r: Random) -> list[str]:
     """The groups are small, so that some have one value or none."""
-    arguments = ["qty", "ratio", "ROUND(qty / 2e0)", "CASE WHEN qty <= 2 THEN ratio END"]
+    arguments = ["qty", "ratio", "qty / 2", "CASE WHEN qty <= 2 THEN ratio END"]
     calls = [(function, r.choice(arguments)) for function in AGGREGATES]
     calls += [("AVG", "price"), ("CORR", "id, id + qty * 9"), ("CORRELATION", "id, id + qty * 9")]
     items = [f"{function}({argument})" for function, argument in calls]

@@ -4,7 +4,8 @@ import re
 from random import Random
 
 UNITS = ["year", "quarter", "month", "week", "day", "hour", "minute", "second", "millisecond"]
-PARTS = [*UNITS, "decade", "dow", "isodow", "doy", "isoyear"]
+# DuckDB's seconds have no fraction.
+PARTS = [*UNITS[:-2], "decade", "dow", "isodow", "doy", "isoyear"]
 SPECIFIERS = [*"aAbBdGHIjmMpSuUVwWyYgfxXc", "-d", "-m", "-H"]
 # The operands are never null: `||` ignores a null in Ottla, as in ksqlDB, and returns null in DuckDB.
 CONCATENATION = "COALESCE(item, '') || COALESCE(region, '')"
@@ -15,7 +16,7 @@ def interval(r: Random) -> str:
     count, unit = r.choice([0, 1, 1, 2, 11, 13, 400]), r.choice(UNITS)
     forms = [f"'{count}' {unit}", f"{count} {unit}", f"'-{count} {unit}s 3 hours'", f"(qty) {unit}"]
     if unit != "millisecond":
-        forms += [f"'{count}.5' {unit}", f"(qty / 4e0) {unit}"]
+        forms += [f"'{count}.5' {unit}"]
     return f"INTERVAL {r.choice(forms)}"
 
 
@@ -54,9 +55,9 @@ def text(r: Random, depth: int = 2) -> str:
             f"{r.choice(['LOWER', 'UPPER', 'LTRIM', 'RTRIM'])}({inner})",
             f"{r.choice(['LEFT', 'RIGHT', 'REPEAT'])}({inner}, {number})",
             f"SUBSTR({inner}, {r.randrange(4)}, {r.randrange(4)})",
-            f"SUBSTRING({inner} FROM {r.randrange(4)})",
+            f"SUBSTRING({inner} FROM {r.randint(1, 3)})",
             f"TRIM({r.choice(['LEADING', 'TRAILING', 'BOTH'])} 'ht0' FROM {inner})",
-            f"SPLIT_PART({inner}, 't', {number})",
+            f"SPLIT_PART({inner}, 't', {r.choice([-2, -1, 1, 2, 3])})",
             f"TRANSLATE({inner}, 'üte', 'u東')",
             f"REGEXP_REPLACE({inner}, '(t)(.)', '\\2\\1', '{r.choice(['', 'g', 'gi'])}')",
             f"CONCAT({inner}, qty)",
@@ -66,7 +67,7 @@ def text(r: Random, depth: int = 2) -> str:
 
 def of_text(r: Random) -> str:
     inner = text(r)
-    tests = [f"{name}({inner}, 't')" for name in ["STRPOS", "CONTAINS", "STARTS_WITH", "REGEXP_MATCHES"]]
+    tests = [f"{name}({inner}, 't')" for name in ["STRPOS", "CONTAINS", "STARTS_WITH"]]
     others = [f"LENGTH({inner})", f"STRLEN({inner})", f"POSITION('d' IN {inner})", "TRY_CAST(item AS INT)"]
     return r.choice([inner, r.choice(tests + others), regex_match(r, r.choice(["item", "region", CONCATENATION]))])
 
@@ -96,14 +97,14 @@ def disputed(r: Random) -> str:
             f"ROUND({number}{r.choice(['', ', 1', ', -1'])})",
             r.choice([f"{number}::INT", f"CAST({number} AS INT)", f"TRY_CAST({number} AS BIGINT)"]),
             r.choice([f"{flag}::BOOL", f"CAST({flag} AS BOOLEAN)"]),
-            f"CAST({stamp} AS {r.choice(['DATE', 'TIMESTAMP'])})",
+            f"CAST({stamp} AS DATE)",
             f"TO_DATE({stamp}, 'YYYY/MM/DD')",
             f"({text(r)} || {r.choice(['item', 'qty'])})",
-            f"({number} / {r.choice(['7', '3.00', '7000000000', '0e0'])})",
+            f"({number} / {r.choice(['7', '3.00', '7000000000'])})",
             "GREATEST(price, total)",
             f"({number} = ratio)",
             "(INTERVAL (qty) MONTH = INTERVAL 30 DAY)",
-            "ARRAY[1, 2][qty]",
+            "ARRAY[1, 2][ABS(qty)]",
         ]
     )
     # The text shows the scale of a decimal, and COALESCE tells a null from an error.

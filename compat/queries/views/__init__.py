@@ -1,1 +1,1 @@
-"""Compares generated materialized views and ad hoc queries with DuckDB. See docs/develop/query-tests.md."""
+"""Compares generated materialized views and ad hoc queries with PostgreSQL. See docs/develop/query-tests.md."""

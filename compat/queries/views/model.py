@@ -1,8 +1,8 @@
-"""Typed columns and relations, and SQL text that may differ between Ottla and DuckDB."""
+"""Typed columns and relations, and SQL text that may differ between Ottla and PostgreSQL."""
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 ALTERNATIVES = re.compile("\x01([^\x01-\x03]*)\x02([^\x01-\x03]*)\x03")
@@ -12,15 +12,29 @@ class Type(Enum):
     """Values of one type can be compared and combined, whatever their width or scale."""
 
     INTEGER = auto()
+    # A multiple of 0.25, so that sums are exact in any order.
     DOUBLE = auto()
+    # Any other small double.
+    FRACTION = auto()
+    # A small numeric, or the sum of integers.
     DECIMAL = auto()
+    # A numeric of any scale. It is not divided, because equal values could have quotients of different lengths.
+    QUOTIENT = auto()
+    # Values up to the limits of their SQL types.
+    EXTREME_INTEGER = auto()
+    EXTREME_DECIMAL = auto()
+    EXTREME_DOUBLE = auto()
     STRING = auto()
     BOOLEAN = auto()
     TIMESTAMP = auto()
+    # A TIMESTAMPTZ.
+    INSTANT = auto()
     # A BIGINT that holds milliseconds since the epoch.
     MILLIS = auto()
-    # The result of AVG, which is compared with a tolerance.
-    AVERAGE = auto()
+    # A double that depends on the order of a sum, and is compared with a tolerance.
+    APPROXIMATE = auto()
+    # A result that no expression uses, such as an array.
+    OPAQUE = auto()
 
 
 NUMBERS = (Type.INTEGER, Type.DOUBLE, Type.DECIMAL)
@@ -55,6 +69,11 @@ class Relation:
     # False for an undeclared topic, whose * also has columns for the record.
     allows_star: bool = True
 
+    @property
+    def is_ordered(self) -> bool:
+        """Whether a query ends with a total order."""
+        return bool(re.search(r" LIMIT \d+( OFFSET \d+)?$", self.sql))
+
     def aliased(self, alias: str) -> From:
         scope = [Column(f"{alias}.{column.sql}", column.type, column.role) for column in self.columns]
         sql = f"({self.sql}) AS {alias}" if self.is_query else f"{self.sql} {alias}"
@@ -70,6 +89,10 @@ class From:
     where: tuple[str, ...] = ()
     # The columns of SELECT *, if it may be used.
     star: tuple[Column, ...] = ()
+
+    def qualified(self) -> From:
+        """Omits the columns of USING, whose names could mean something else in a subquery."""
+        return replace(self, scope=[column for column in self.scope if "." in column.sql])
 
 
 def of_type(scope: Iterable[Column], *types: Type) -> list[Column]:
@@ -98,14 +121,19 @@ def interval(seconds: int) -> str:
     return f"INTERVAL '{seconds}' SECOND"
 
 
-def alternatives(ottla: str, duckdb: str) -> str:
-    """Text for which `for_ottla` and `for_duckdb` each select their own part."""
-    return f"\x01{for_ottla(ottla)}\x02{for_duckdb(duckdb)}\x03"
+def duration(seconds: int, of: Type) -> str:
+    """An amount that can be added to a time of this type."""
+    return interval(seconds) if of == Type.TIMESTAMP else str(seconds * 1000)
+
+
+def alternatives(ottla: str, postgresql: str) -> str:
+    """Text for which `for_ottla` and `for_postgresql` each select their own part."""
+    return f"\x01{for_ottla(ottla)}\x02{for_postgresql(postgresql)}\x03"
 
 
 def for_ottla(sql: str) -> str:
     return ALTERNATIVES.sub(r"\1", sql)
 
 
-def for_duckdb(sql: str) -> str:
+def for_postgresql(sql: str) -> str:
     return ALTERNATIVES.sub(r"\2", sql)

@@ -1,48 +1,95 @@
-"""Computes the expected results in DuckDB, and compares results as multisets."""
+"""Computes the expected results in PostgreSQL."""
 
-import math
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from datetime import datetime
-from decimal import Decimal
+import itertools
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
-import duckdb
+import psycopg
+from launcher import free_port, postgresql
+from pipelines.runs import scratch_directory
 
-from .data import ROUNDS, DataSet, Value
-from .model import NUMBERS, Column, Type, for_duckdb, of_type
+from .data import ROUNDS, DataSet
+from .model import NUMBERS, Column, for_postgresql, of_type
 
 Row = tuple[Any, ...]
+Connection = psycopg.Connection[Row]
 # Expressions over such numbers cannot overflow an INT.
 MAX_NUMBER = 1_000_000
-SHOWN_ROWS = 8
+# The names of PostgreSQL's types in ksqlDB's REST API, without precision and scale.
+TYPE_NAMES = {
+    "int4": "INTEGER",
+    "int8": "BIGINT",
+    "float8": "DOUBLE",
+    "numeric": "DECIMAL",
+    "text": "STRING",
+    "bool": "BOOLEAN",
+    "timestamp": "TIMESTAMP",
+    "timestamptz": "TIMESTAMP",
+}
+SCHEMA_NUMBERS = itertools.count()
 
 
-def constant(value: Value, sql_type: str) -> str:
-    if value is None:
-        return "NULL"
-    return f"epoch_ms({value})" if sql_type == "TIMESTAMP" else f"'{value}'"
+@dataclass(frozen=True)
+class Result:
+    names: list[str]
+    types: list[str]
+    rows: list[Row]
+
+
+@contextmanager
+def connected() -> Iterator[Connection]:
+    """Runs a server, and yields a connection with the C collation and UTC."""
+    with ExitStack() as cleanup:
+        directory, port = Path(cleanup.enter_context(scratch_directory())), free_port(cleanup)
+        # The server may run as another user.
+        directory.chmod(0o755)
+        settings = {"fsync": "off", "jit": "off", "autovacuum": "off", "timezone": "UTC"}
+        cleanup.enter_context(postgresql(directory / "postgresql", port, "oracle", settings))
+        address = f"host=127.0.0.1 port={port} user=oracle gssencmode=disable client_encoding=UTF8"
+        with psycopg.connect(address, dbname="postgres", autocommit=True) as first:
+            first.execute("CREATE DATABASE oracle TEMPLATE template0 LOCALE 'C'")
+        yield cleanup.enter_context(psycopg.connect(address, autocommit=True, prepare_threshold=None))
+
+
+def type_name(oid: int) -> str:
+    info = psycopg.postgres.types[oid]
+    return TYPE_NAMES[info.name] if oid == info.oid else f"ARRAY<{TYPE_NAMES[info.name]}>"
 
 
 class Oracle:
     """Has a schema for the contents of the sources after each round."""
 
-    def __init__(self, data: DataSet, reverse: bool = False) -> None:
-        self.database = duckdb.connect(config={"threads": 1})
+    def __init__(self, connection: Connection, data: DataSet, reverse: bool = False) -> None:
+        self.connection = connection
         self.with_clauses: list[str] = []
-        for number in range(1, ROUNDS):
-            self.database.execute(f"CREATE SCHEMA round{number}; USE round{number}")
+        self.schemas = {number: f"schema{next(SCHEMA_NUMBERS)}" for number in range(1, ROUNDS)}
+        for number, schema in self.schemas.items():
+            connection.execute(f"CREATE SCHEMA {schema}")
             for source in data.sources:
-                types = source.types.items()
-                self.database.execute(f"CREATE TABLE {source.name} ({', '.join(' '.join(pair) for pair in types)})")
-                rows = [", ".join(constant(row[name], sql) for name, sql in types) for row in source.rows(number)]
-                if rows:
-                    values = "), (".join(reversed(rows) if reverse else rows)
-                    self.database.execute(f"INSERT INTO {source.name} VALUES ({values})")
+                table, rows = f"{schema}.{source.name}", source.rows(number)
+                columns = ", ".join(" ".join(pair) for pair in source.types.items())
+                columns = columns.replace("DOUBLE", "DOUBLE PRECISION").replace("STRING", "TEXT")
+                connection.execute(f"CREATE UNLOGGED TABLE {table} ({columns})")
+                with connection.cursor().copy(f"COPY {table} FROM STDIN") as copy:
+                    for row in reversed(rows) if reverse else rows:
+                        copy.write_row([row[name] for name in source.types])
+                connection.execute(f"ANALYZE {table}")
 
-    def rows(self, sql: str, after_round: int = ROUNDS - 1) -> list[Row]:
-        return self.database.execute(f"USE round{after_round}; {for_duckdb(sql)}").fetchall()
+    def result(self, sql: str, after_round: int = ROUNDS - 1) -> Result:
+        cursor = self.connection.execute(f"SET search_path = {self.schemas[after_round]}; {for_postgresql(sql)}")
+        cursor.nextset()
+        columns = cursor.description or []
+        return Result([it.name for it in columns], [type_name(it.type_code) for it in columns], cursor.fetchall())
+
+    def outcome(self, sql: str, after_round: int = ROUNDS - 1) -> Result | psycopg.DataError:
+        """Returns an error that the values cause. Any other is a fault of the generator."""
+        try:
+            return self.result(sql, after_round)
+        except psycopg.DataError as error:
+            return error
 
     @contextmanager
     def assuming(self, with_clause: str) -> Iterator[None]:
@@ -54,61 +101,12 @@ class Oracle:
             self.with_clauses.pop()
 
     def size(self, sql: str, columns: Iterable[Column] = ()) -> int | None:
-        """The final number of rows, or None if the numbers are too large or DuckDB cannot run the query."""
+        """The final number of rows, or None if the numbers are too large or PostgreSQL lacks a feature."""
         largest = "".join(f", MAX(ABS({column.sql}))" for column in of_type(columns, *NUMBERS))
         for with_clause in reversed(self.with_clauses):
-            sql = f"{with_clause}SELECT * FROM ({sql})" if with_clause else sql
+            sql = f"{with_clause}SELECT * FROM ({sql}) AS t" if with_clause else sql
         try:
-            count, *numbers = self.rows(f"SELECT COUNT(*){largest} FROM ({sql})")[0]
-        except duckdb.OutOfRangeException, duckdb.NotImplementedException:
+            count, *numbers = self.result(f"SELECT COUNT(*){largest} FROM ({sql}) AS t").rows[0]
+        except psycopg.errors.FeatureNotSupported:
             return None
         return None if any(number and number > MAX_NUMBER for number in numbers) else int(count)
-
-
-def normalized(value: Any, of: Type) -> Any:
-    """Gives a value from DuckDB the same form as one from JSON. A value of the wrong type equals no right one."""
-    if isinstance(value, bool) != (of == Type.BOOLEAN) and value is not None:
-        return f"{value!r} of the wrong type"
-    if isinstance(value, str) and of == Type.TIMESTAMP:
-        with suppress(ValueError):
-            value = datetime.fromisoformat(value)
-    if isinstance(value, datetime):
-        return value.isoformat(timespec="milliseconds")
-    return float(value) if isinstance(value, Decimal) else value
-
-
-def is_close(left: Any, right: Any) -> bool:
-    if isinstance(left, int | float) and isinstance(right, int | float):
-        return math.isclose(left, right, rel_tol=1e-9, abs_tol=1e-9)
-    return bool(left == right)
-
-
-def difference(columns: Sequence[Column], actual: Sequence[Sequence[Any]], expected: Sequence[Row]) -> str:
-    """Empty if the rows agree."""
-    types = [column.type for column in columns]
-    if wrong := [row for row in actual if len(row) != len(types)]:
-        return f"expected {len(types)} columns, but got {wrong[0]}"
-
-    def exact_part(row: Row) -> Row:
-        return tuple(value for value, of in zip(row, types, strict=True) if of != Type.AVERAGE)
-
-    got, wanted = (
-        Counter(tuple(map(normalized, row, types, strict=True)) for row in rows) for rows in (actual, expected)
-    )
-    missing, extra = wanted - got, got - wanted
-    candidates = defaultdict(list)
-    for row in missing:
-        candidates[exact_part(row)].append(row)
-    for row in extra:
-        for other in candidates[exact_part(row)]:
-            if all(map(is_close, row, other, strict=True)):
-                matched = min(extra[row], missing[other])
-                extra[row] -= matched
-                missing[other] -= matched
-    if not missing.total() and not extra.total():
-        return ""
-    lines = [f"{len(actual)} rows instead of {len(expected)}; columns: {', '.join(column.sql for column in columns)}"]
-    for label, rows in (("missing", +missing), ("extra", +extra)):
-        lines += [f"{label}: {rows[row]} x {row}" for row in sorted(rows, key=repr)[:SHOWN_ROWS]]
-        lines += [f"{label}: {len(rows) - SHOWN_ROWS} more distinct rows"] * (len(rows) > SHOWN_ROWS)
-    return "\n".join(lines)

@@ -1,7 +1,9 @@
 """Random window functions whose results do not depend on the order of tied rows."""
 
+from collections.abc import Callable
+
 from .expressions import Expressions, Scope
-from .model import TIMES, Column, Type, clause, interval, of_type, window_bounds
+from .model import NUMBERS, TIMES, Column, Type, clause, duration, of_type, window_bounds
 
 
 class Over:
@@ -14,8 +16,8 @@ class Over:
     def __init__(self, expressions: Expressions, visible: Scope) -> None:
         self.make, self.rng, self.visible = expressions, expressions.rng, visible
         self.partition = self.partitioning()
-        rest = [column for column in visible if column not in self.partition] or visible
-        self.total = f"{self.partition_by(self.partition)} ORDER BY {expressions.total_ordering(rest)}".strip()
+        self.rest = [column for column in visible if column not in self.partition] or visible
+        self.total = f"{self.partition_by(self.partition)} ORDER BY {expressions.total_ordering(self.rest)}".strip()
         self.names: dict[str, str] | None = {} if expressions.chance(0.2) else None
 
     def partitioning(self) -> list[Column]:
@@ -41,7 +43,7 @@ class Over:
 
     def rank(self) -> Column:
         name = self.rng.choice(["ROW_NUMBER", "ROW_NUMBER", "RANK", "DENSE_RANK"])
-        window = self.total if name == "ROW_NUMBER" else self.with_ties(self.make.some(self.visible, 1, 2))
+        window = self.total if name == "ROW_NUMBER" else self.with_ties(self.make.some(self.rest, 1, 2))
         return self.call(f"{name}()", window, Type.INTEGER)
 
     def neighbor(self) -> Column:
@@ -49,38 +51,61 @@ class Over:
         arguments = [value.sql, str(self.rng.randint(1, 3)), self.make.literal(value.type)][: self.rng.randint(1, 3)]
         return self.call(f"{self.rng.choice(['LAG', 'LEAD'])}({', '.join(arguments)})", self.total, value.type)
 
+    def distribution(self) -> Column:
+        if self.make.chance(0.4):
+            return self.call(f"NTILE({self.rng.choice([1, 2, 3, 7])})", self.total, Type.INTEGER)
+        window = self.with_ties(self.make.some(self.rest, 1, 2))
+        return self.call(self.rng.choice(["PERCENT_RANK()", "CUME_DIST()"]), window, Type.FRACTION)
+
+    def framed_value(self) -> Column:
+        rng, value = self.rng, self.make.scalar(self.visible, 0.1)
+        calls = [
+            f"FIRST_VALUE({value.sql})",
+            f"LAST_VALUE({value.sql})",
+            f"NTH_VALUE({value.sql}, {rng.randint(1, 3)})",
+        ]
+        calls += [f"STRING_AGG({value.sql}, ',')"] * (value.type == Type.STRING)
+        frame = rng.choice(["", self.extent("ROWS"), self.extent("ROWS"), self.extent("GROUPS")])
+        return self.call(rng.choice(calls), f"{self.total} {frame}", value.type)
+
+    def extent(self, unit: str, offset: Callable[[int], str] | None = str) -> str:
+        """A frame clause. Without `offset`, each bound is unbounded or the current row."""
+        # A bound is the distance from the current row.
+        starts, ends = (
+            ([None, -5, -3, -2, -1, 0, 1], [-2, -1, 0, 0, 1, 2, 5, None]) if offset else ([None, 0], [0, None])
+        )
+        start = self.rng.choice(starts)
+        end = self.rng.choice([bound for bound in ends if start is None or bound is None or bound >= start])
+
+        def bound(distance: int | None, unbounded: str) -> str:
+            if distance is None:
+                return f"UNBOUNDED {unbounded}"
+            direction = "PRECEDING" if distance < 0 else "FOLLOWING"
+            return f"{offset(abs(distance))} {direction}" if distance and offset else "CURRENT ROW"
+
+        first, last = bound(start, "PRECEDING"), bound(end, "FOLLOWING")
+        sql = f"{unit} {first}" if end == 0 and self.make.chance(0.3) else f"{unit} BETWEEN {first} AND {last}"
+        return sql + f" EXCLUDE {self.rng.choice(['CURRENT ROW', 'GROUP', 'TIES'])}" * self.make.chance(0.1)
+
     def frame(self) -> str:
-        rng, kind = self.rng, self.rng.randrange(9)
+        rng, kind = self.rng, self.rng.randrange(10)
         if kind == 0:
             return self.with_ties([])
-        if kind == 1:
-            return self.with_ties(self.make.some(self.visible, 1, 2))
-        if kind == 2:
-            return f"{self.total} ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING"
-        if kind < 6:
-            # A bound is the distance from the current row.
-            start = rng.choice([None, -5, -3, -2, -1, 0])
-            end = rng.choice([bound for bound in (-2, -1, 0, 0, 1, 2) if start is None or bound >= start])
-            return f"{self.total} ROWS BETWEEN {row_bound(start)} AND {row_bound(end)}"
-        candidates = of_type(self.visible, Type.INTEGER, *TIMES)
-        if kind == 6 or not candidates:
-            order, offset = self.make.some(self.visible, 1, 2), "UNBOUNDED"
-        else:
-            order, size = [rng.choice(of_type(candidates, *TIMES) or candidates)], rng.choice([0, 1, 2, 5, 5, 10])
-            offset = {Type.TIMESTAMP: interval(size), Type.MILLIS: str(size * 1000)}.get(order[0].type, str(size))
-        return f"{self.with_ties(order)} RANGE BETWEEN {offset} PRECEDING AND CURRENT ROW"
+        if kind < 5:
+            return f"{self.total} {self.extent('ROWS')}"
+        candidates = of_type(self.visible, *NUMBERS, *TIMES, Type.EXTREME_INTEGER)
+        if kind < 8 or not candidates:
+            frame = ["", self.extent("RANGE", None), self.extent("GROUPS")][kind % 3]
+            return f"{self.with_ties(self.make.some(self.rest, 1, 2))} {frame}"
+        order = rng.choice(of_type(candidates, *TIMES) or candidates)
 
-    def function(self, allows_average: bool) -> Column:
-        kind = self.rng.random()
-        if kind < 0.15:
-            return self.rank()
-        if kind < 0.4:
-            return self.neighbor()
-        aggregate = self.make.aggregate(self.visible, allows_average, modifiers=False)
+        def offset(size: int) -> str:
+            return duration(size, order.type) if order.type in TIMES else str(size)
+
+        return f"{self.with_ties([order])} {self.extent('RANGE', offset)}"
+
+    def function(self, is_final: bool) -> Column:
+        if self.make.chance(0.55):
+            return self.rng.choices([self.rank, self.neighbor, self.distribution, self.framed_value], [2, 3, 2, 4])[0]()
+        aggregate = self.make.aggregate(self.visible, is_final, in_window=True)
         return self.call(aggregate.sql, self.frame(), aggregate.type)
-
-
-def row_bound(distance: int | None) -> str:
-    if distance is None:
-        return "UNBOUNDED PRECEDING"
-    return f"{abs(distance)} {'PRECEDING' if distance < 0 else 'FOLLOWING'}" if distance else "CURRENT ROW"

@@ -1,8 +1,9 @@
-"""TUMBLE, HOP and SESSION, and their equivalents in DuckDB."""
+"""TUMBLE, HOP and SESSION, and their equivalents in PostgreSQL."""
 
 from dataclasses import dataclass
 
-from .model import Column, Type, alternatives, interval
+from .data import Source
+from .model import Column, Type, alternatives, duration, interval
 
 
 @dataclass(frozen=True)
@@ -16,8 +17,8 @@ class TimeWindow:
     # The PARTITION BY of SESSION.
     key: str | None = None
 
-    def over(self, source: str, time: Column) -> str:
-        return alternatives(self.ottla(source, time), self.duckdb(source, time))
+    def over(self, source: Source, time: Column) -> str:
+        return alternatives(self.ottla(source.name, time), self.postgresql(source, time))
 
     def ottla(self, source: str, time: Column) -> str:
         sizes = f"{interval(self.slide_s)}, " * (self.function == "HOP") + interval(self.size_s)
@@ -26,20 +27,18 @@ class TimeWindow:
         partition = f" PARTITION BY {self.key}" if self.key else ""
         return f"TABLE({self.function}(TABLE {source}{partition}, DESCRIPTOR({time.sql}), {sizes}))"
 
-    def duckdb(self, source: str, time: Column) -> str:
-        # epoch_ms converts in both directions.
-        convert = "epoch_ms" if time.type == Type.TIMESTAMP else ""
-        size, slide = self.size_s * 1000, self.slide_s * 1000
-        rows = f"(SELECT *, {convert}({time.sql}) AS t FROM {source} WHERE {time.sql} IS NOT NULL)"
+    def postgresql(self, source: Source, time: Column) -> str:
+        t, size, slide = time.sql, duration(self.size_s, time.type), duration(self.slide_s, time.type)
+        rows = f"(SELECT * FROM {source.name} WHERE {t} IS NOT NULL) AS timed"
         if self.function == "SESSION":
-            key = self.key or "NULL"
-            ordered, session = f"OVER (PARTITION BY {key} ORDER BY t)", f"OVER (PARTITION BY {key}, n)"
-            rows = f"(SELECT *, COALESCE(t - LAG(t) {ordered} > {size}, TRUE) AS is_first FROM {rows})"
-            rows = f"(SELECT * EXCLUDE (is_first), SUM(is_first::INT) {ordered} AS n FROM {rows})"
-            start, end = f"MIN(t) {session}", f"MAX(t) {session} + {size}"
+            key = self.key or "TRUE IS TRUE"
+            ordered, session = f"OVER (PARTITION BY {key} ORDER BY {t})", f"OVER (PARTITION BY {key}, number)"
+            rows = f"(SELECT *, COALESCE({t} - LAG({t}) {ordered} > {size}, TRUE) AS is_first FROM {rows}) AS marked"
+            rows = f"(SELECT *, SUM(is_first::INT) {ordered} AS number FROM {rows}) AS numbered"
+            start, end = f"MIN({t}) {session}", f"MAX({t}) {session} + {size}"
         else:
-            rows += f", range({size // slide}) AS steps(n)"
-            start = f"t - t % {slide} - n * {slide}"
+            rows += f", generate_series(0, {self.size_s // self.slide_s - 1}) AS step"
+            latest = f"date_bin({slide}, {t}, 'epoch')" if time.type == Type.TIMESTAMP else f"{t} - {t} % {slide}"
+            start = f"{latest} - step * {slide}"
             end = f"{start} + {size}"
-        bounds = f"{convert}({start}) AS window_start, {convert}({end}) AS window_end"
-        return f"(SELECT * EXCLUDE (t, n), {bounds} FROM {rows})"
+        return f"(SELECT {', '.join(source.types)}, {start} AS window_start, {end} AS window_end FROM {rows})"

@@ -1,30 +1,38 @@
 """Writes a data set to its topics."""
 
 import json
+import time
+from datetime import datetime
 from decimal import Decimal
 
 from confluent_kafka import IsolationLevel, KafkaError, Producer
 from launcher import TIMEOUT_S, wait_until
 
 from ..topics import LATEST, Broker
-from .data import DataSet, Record, Source, Value
+from .data import DataSet, Record, Source, Value, milliseconds
 
 # Each round is written in this many parts, so that a disruption can occur between them.
 PARTS = 3
 
 
-def encoded(values: dict[str, Value], omit_nulls: bool) -> bytes:
-    fields = (
-        f'"{name}": {value if isinstance(value, Decimal) else json.dumps(value)}'
-        for name, value in values.items()
-        if value is not None or not omit_nulls
-    )
+def json_of(value: Value) -> str:
+    if isinstance(value, datetime):
+        return f'"{value.isoformat()}"' if value.microsecond % 1000 else str(milliseconds(value))
+    return f"{value:f}" if isinstance(value, Decimal) else json.dumps(value)
+
+
+def encoded(record: Record, omit_nulls: bool) -> bytes | None:
+    if record.values is None:
+        return b"null" if record.is_json_null else None
+    fields = (f'"{name}": {json_of(it)}' for name, it in record.values.items() if it is not None or not omit_nulls)
     return f"{{{', '.join(fields)}}}".encode()
 
 
 class Writer:
     def __init__(self, broker: Broker, data: DataSet) -> None:
         self.broker, self.data = broker, data
+        # The timestamps of tables are within a few minutes of this one, and must not be in the future.
+        self.origin_ms = int(time.time() * 1000) - 600_000
         broker.create({source.name: source.partitions for source in data.sources})
         mode = {"transactional.id": "writer"} if data.transactional else {"enable.idempotence": True}
         self.producer = Producer({**broker.config, **mode, "retry.backoff.ms": 20, "partitioner": "murmur2"})
@@ -64,7 +72,8 @@ class Writer:
             self.producer.produce(
                 source.name,
                 key=None if record.key is None else record.key.to_bytes(width),
-                value=None if record.values is None else encoded(record.values, omit_nulls=index % 2 == 0),
+                value=encoded(record, omit_nulls=index % 2 == 0),
+                timestamp=0 if record.time_ms is None else self.origin_ms + record.time_ms,
                 partition=-1 if record.partition is None else record.partition,
                 on_delivery=lambda error, _: results.append(error),
             )

@@ -1,4 +1,4 @@
-//! Runs `compat/queries`: generated persistent SQL queries and materialized views, compared with DuckDB.
+//! Runs `compat/queries`: generated persistent SQL queries and views, compared with DuckDB and PostgreSQL.
 
 use anyhow::{Result, ensure};
 
@@ -42,7 +42,7 @@ fn python(module: &str) -> Result<Cmd> {
 }
 
 impl Generator {
-    /// Tests the generator and the oracle themselves, without any server.
+    /// Tests the generator and the oracle themselves, without Ottla.
     pub(crate) fn unit_tests(&self, count: &mut Count) -> Result<()> {
         if let Some(unittest) = count.or_skip(self.name, python("unittest")) {
             unittest.args(["--quiet", &format!("{}.unit_tests", self.module)]).run()?;
