@@ -255,7 +255,6 @@ impl<'c> QueryResult<'c> {
         bar.set_position(count(progress, "recordsRead"));
         let state = match progress.get("phase").and_then(Tree::scalar) {
             Some("waiting") => "waiting for upstream queries or brokers".to_owned(),
-            Some("subquery") => format!("{} read by a subquery", many(count(progress, "recordsRead"), "record")),
             Some(_) => format!("{} sampled", many(count(progress, "recordsRead"), "record")),
             None => records(progress),
         };
