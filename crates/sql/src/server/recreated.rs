@@ -78,10 +78,25 @@ impl StateSources {
     }
 }
 
+fn cause(topic: &str) -> String {
+    format!("the topic {topic} was recreated. Drop the view, and create it again")
+}
+
+/// Why a materialized view must not be read, according to current metadata. It need not have stopped yet.
+pub(super) async fn check_view(
+    cluster: &Cluster,
+    plan: &QueryPlan,
+    settings: &Settings,
+) -> Result<Option<String>, ottla_client::Error> {
+    let mut sources = StateSources::of(plan, Some(settings));
+    let current = cluster.describe(&Vec::from_iter(sources.topics.keys().cloned())).await?;
+    Ok(sources.recreated(cluster.view().cluster_id.as_deref(), &current).first().map(|topic| cause(topic)))
+}
+
 /// Stops a materialized view whose topic or source has been recreated. ksqlDB's queries continue, with a warning.
 pub(super) fn handle(running: &Running, topic: &str, diagnostics: &Diagnostics) {
     if running.query.plan.is_view() {
-        let cause = format!("the topic {topic} was recreated. Drop the view, and create it again");
+        let cause = cause(topic);
         if let Ok(streams) = &running.streams {
             streams.stop_with(RuntimeError::ShutdownRequested(cause.clone()));
         }

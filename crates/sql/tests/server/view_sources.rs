@@ -90,13 +90,13 @@ fn a_view_does_not_return_the_rows_of_a_deleted_topic() {
         cluster.admin().await.delete_topics(&["b".to_owned()]).await.unwrap().remove("b").unwrap().unwrap();
         create(&cluster, &[("b", 2)]).await;
         let is_refused = async || response(&sql, "* FROM t", &json!({})).await.contains("the topic b was recreated");
-        eventually("the view is refused", is_refused).await;
+        assert!(is_refused().await);
         eventually("the view stops", async || explain(&sql).await["queryDescription"]["state"] == "ERROR").await;
         sql.server.stop().await;
 
         let sql = cluster.sql(&[]).await;
         let is_refused = async || response(&sql, "* FROM t", &json!({})).await.contains("the topic b was recreated");
-        eventually("the view is refused after a restart", is_refused).await;
+        assert!(is_refused().await, "after a restart");
         sql.execute(&format!("DROP MATERIALIZED VIEW t; {view}")).await;
         sql.has("SELECT * FROM t;", &[json!(["b"])]).await;
         sql.server.stop().await;

@@ -22,6 +22,7 @@ use crate::server::begin;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::metastore::{Metastore, PersistentQuery};
+use crate::server::recreated;
 use crate::server::session::LAG_WAIT;
 use crate::server::upstream::upstream;
 
@@ -75,6 +76,20 @@ impl Engine {
         let writers = self.queries.upstream.of(&self.journal.state(), topic);
         let invalid = writers.iter().find_map(|id| Some((id, self.queries.get(id)?.invalid.get()?.clone())));
         invalid.map_or(Ok(()), |(id, cause)| Err(Fault::statement(format!("{id} has stopped, because {cause}"))))
+    }
+
+    /// As [`Self::check_valid`], also for a topic that was recreated since the last periodic check.
+    pub(super) async fn check_valid_now(&self, topic: &str) -> Result<(), Fault> {
+        self.check_valid(topic)?;
+        let state = self.journal.state();
+        for id in self.queries.upstream.of(&state, topic).iter() {
+            if let Some(query) = state.queries.get(id).filter(|query| query.plan.is_view())
+                && let Some(cause) = recreated::check_view(self.admin.cluster(), &query.plan, &query.settings).await?
+            {
+                return Err(Fault::statement(format!("{id} has stopped, because {cause}")));
+            }
+        }
+        Ok(())
     }
 
     /// The state of a query, if waiting for it is pointless.

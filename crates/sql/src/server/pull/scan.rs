@@ -86,7 +86,7 @@ impl Engine {
         warnings: &mut Vec<Diagnostic>,
     ) -> Result<Snapshot, Fault> {
         let settings = self.settings(asked.session);
-        self.check_valid(topic)?;
+        Box::pin(self.check_valid_now(topic)).await?;
         warnings.extend(Box::pin(self.await_writers(topic, None, consistency, &settings, asked.actor)).await?);
         warnings.extend(Box::pin(self.warnings_of_others(topic, None, asked.login, None)).await);
         let selects_partitions = filter.into_iter().flat_map(columns).any(|(_, name)| name == ROWPARTITION);
