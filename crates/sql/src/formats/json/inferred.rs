@@ -43,7 +43,7 @@ struct Digits {
     has_nan: bool,
 }
 
-/// Whether a string is a number, and if so, whether it is finite. `"007"` is none.
+/// Whether a string is a number, and if so, whether it is finite. `"007"` is not a number.
 fn quoted_number(text: &str) -> Option<bool> {
     match text {
         "NaN" | "Infinity" | "-Infinity" => Some(false),

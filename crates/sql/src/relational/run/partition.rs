@@ -14,7 +14,7 @@ use crate::value::Value;
 
 /// The size of the rows of a partition, and that of their results.
 const MAX_BYTES: usize = 64 << 20;
-/// How many values the functions that read each frame anew may read in a partition.
+/// The maximum number of values read in a partition by functions that recompute each frame.
 const MAX_READS: usize = 10_000_000;
 
 struct Partition<'p> {
