@@ -361,11 +361,14 @@ fn with_flush_messages_a_separate_fetcher_reports_only_synced_offsets() {
         assert_eq!(fetch.fetched.client_id, "broker-1-fetcher-1");
         assert_eq!((fetch.offsets[0], log_of(&rig, 0).flushed_offset()), ((0, 0, 1), 1));
 
-        // Occupy the pool that syncs. Work that has started outlives its future.
+        // Occupy the pool that syncs. Work that waits takes the place of an earlier sync that is still ending.
         let (release, released) = watch::channel(());
         for mut released in vec![released; 100] {
             let log = log_of(&rig, 0);
-            let _ = log.dir().writes.run("test", move || task::wait(released.changed()).is_ok()).now_or_never();
+            let work = move || task::wait(released.changed()).is_ok();
+            let mut queued = Box::pin(async move { log.dir().writes.run("test", work).await });
+            assert!((&mut queued).now_or_never().is_none());
+            task::spawn("test", queued);
         }
         fetch.respond(SESSION, vec![first_record(1), first_record(2)]);
         eventually("the second append, during the first sync", async || log_of(&rig, 2).log_end_offset() > 0).await;

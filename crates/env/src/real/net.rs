@@ -408,7 +408,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn a_short_read_needs_no_second_one_to_find_the_socket_empty() {
-        let runtime = crate::real::task::Runtime::new(1).expect("a runtime");
+        // A reactor on another thread could deliver a late event between a read and its assertion.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().expect("a runtime");
         runtime.block_on(async {
             let listener = TcpListener::bind(([127, 0, 0, 1], 0).into()).await.expect("bound");
             let mut client = std::net::TcpStream::connect(listener.local_addr().expect("known")).expect("connected");
