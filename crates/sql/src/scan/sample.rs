@@ -15,7 +15,7 @@ pub(crate) const ROWKEY: &str = "ROWKEY";
 /// The column with a value that has no schema.
 pub(crate) const VALUE: &str = "VALUE";
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Sample {
     object: InferredObject,
     /// The message type of the last sampled value, if its schema is Protobuf.
@@ -43,6 +43,10 @@ pub(crate) struct Inferred {
 }
 
 impl Sample {
+    pub(crate) fn bytes(&self) -> usize {
+        size_of::<Self>() + self.object.bytes()
+    }
+
     pub(crate) fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
         self.has_keys |= key.is_some();
         // Small binary integers and schema IDs are valid UTF-8.

@@ -8,6 +8,9 @@ use crate::catalog::StatementError;
 use crate::catalog::schema::quoted;
 use crate::parser::unknown_column_hint;
 
+/// The code of a query in which an expression has failed for a row. A retry would fail too.
+pub(super) const FAILED_EXPRESSION: u32 = 40004;
+
 /// The error of a request, with the code that clients of ksqlDB know.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]

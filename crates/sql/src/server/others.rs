@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::config::SqlConfig;
 use super::engine::Engine;
-use super::fault::Fault;
+use super::fault::{FAILED_EXPRESSION, Fault};
 
 /// Servers whose connections wait for the next request.
 const MAX_SERVERS: usize = if cfg!(test) { 2 } else { 100 };
@@ -133,7 +133,12 @@ impl Engine {
             }
         };
         let answer = String::from_utf8(answer).map_err(|error| failed(&error))?;
-        if status == 200 { Ok(answer) } else { Err(failed(&answer)) }
+        if status == 200 {
+            return Ok(answer);
+        }
+        let error: serde_json::Value = serde_json::from_str(&answer).unwrap_or_default();
+        let message = error["message"].as_str().filter(|_| error["error_code"] == FAILED_EXPRESSION);
+        Err(message.map_or_else(|| failed(&answer), |message| Fault::new(FAILED_EXPRESSION, message)))
     }
 }
 

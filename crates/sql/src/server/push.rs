@@ -207,7 +207,7 @@ impl Engine {
         queries.iter().flat_map(|id| [self.warnings_of(id, actor), self.skipped_by(id, actor)].concat()).collect()
     }
 
-    fn may_read_sources(&self, id: &str, actor: &Actor) -> bool {
+    pub(super) fn may_read_sources(&self, id: &str, actor: &Actor) -> bool {
         let topics = self.journal.state().queries.get(id).map(|query| query.plan.topics());
         topics.is_some_and(|topics| topics.iter().all(|topic| actor.sees(Operation::Read, topic)))
     }

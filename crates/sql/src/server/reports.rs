@@ -23,6 +23,7 @@ use super::warnings;
 
 /// The member of `/clusterStatus?own` that has a server's [`QueryReport`]s.
 pub(super) const QUERIES: &str = "queryReports";
+pub(super) const QUERY_FAILED: &str = "query_failed";
 /// The time for another server to describe itself.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a report waits for new queries to start.
@@ -83,7 +84,7 @@ impl Reports {
             let restoring = Vec::from_iter(restoring.map(|task| task.id.as_str())).join(", ");
             let done = restored_percent(&query.tasks).map(|percent| format!(" ({percent}% done)"));
             let (code, message) = match &query.error {
-                Some(error) if query.status() == "ERROR" => ("query_failed", format!("{id} cannot continue: {error}")),
+                Some(error) if query.status() == "ERROR" => (QUERY_FAILED, format!("{id} cannot continue: {error}")),
                 Some(error) if query.status() == "WAITING" => ("query_waiting", format!("{id} is waiting: {error}")),
                 _ if restoring.is_empty() => {
                     ("standby_not_configured", format!("{id}: {}", query.standby_error.as_ref()?))

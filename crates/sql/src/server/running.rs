@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use ottla_client::TopicPartition;
+use ottla_env::error_class::DataError;
 use ottla_env::share::Share;
 use ottla_streams::runtime::{KafkaStreams, RuntimeError, State};
 use ottla_streams::store::StateFull;
@@ -149,6 +150,17 @@ impl Running {
             .filter(is_outage)
             .map(|error| error.to_string())
             .or_else(|| registry.is_overdue().then(|| "the schema registry is not available".to_owned()))
+    }
+
+    /// The error of a view that has stopped at a record which it cannot read.
+    pub(super) fn unreadable_record(&self) -> Option<String> {
+        let streams = self.streams.as_ref().ok().filter(|_| self.query.plan.is_view())?;
+        let has_ended = matches!(streams.state(), State::PendingError | State::Error);
+        let RuntimeError::Task(error) = if has_ended { streams.error() } else { streams.failure() }? else {
+            return None;
+        };
+        let StreamsError::Deserialization { cause, .. } = &*error else { return None };
+        cause.downcast_ref::<DataError>().filter(|cause| !cause.is_retriable()).map(|cause| cause.message.clone())
     }
 
     /// Why the query does not run.

@@ -1,9 +1,11 @@
-//! [`TopicChecks`]: caches what key lookups have found out about topics.
+//! [`TopicChecks`]: caches what pull queries have found out about topics.
 
 use std::time::Duration;
 
 use ottla_env::cache::Cache;
 use ottla_env::time::Instant;
+
+use super::pull::SampleCache;
 
 const MAX_TOPICS: usize = 256;
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -30,6 +32,7 @@ impl<T: Clone> Outcomes<T> {
 #[derive(Default)]
 pub(super) struct TopicChecks {
     pub(super) is_compacted: Outcomes<bool>,
+    pub(super) samples: SampleCache,
 }
 
 #[cfg(test)]

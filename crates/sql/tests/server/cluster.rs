@@ -1,5 +1,7 @@
 //! Servers that share their statements, and those that start again.
 
+use std::collections::BTreeSet;
+
 use futures_util::future::join_all;
 use ottla_env::net::TcpListener;
 use ottla_env::{fs, task};
@@ -56,6 +58,13 @@ fn two_servers_share_a_table_and_answer_for_each_other() {
         .await;
         eventually("each answers for all", async || sorted(&first).await == ITEMS && sorted(&second).await == ITEMS)
             .await;
+        for (sql, item) in [&first, &second].into_iter().flat_map(|sql| ITEMS.map(|item| (sql, item))) {
+            let (status, error) =
+                sql.query(&format!("SELECT 1 / (CASE WHEN item = '{item}' THEN 0 ELSE 1 END) FROM stock;")).await;
+            assert_eq!((status, &error["error_code"]), (400, &json!(40004)), "{error}");
+        }
+        let times = BTreeSet::from_iter(first.rows("SELECT NOW() FROM stock;").await.iter().map(ToString::to_string));
+        assert_eq!(times.len(), 1, "{times:?}");
         // The one that stays takes over.
         first.server.stop().await;
         eventually("the other one has all", async || sorted(&second).await == ITEMS).await;

@@ -98,6 +98,31 @@ fn old_records_get_the_latest_defaults_and_removed_fields_are_reported() {
 }
 
 #[test]
+fn a_default_or_a_time_unit_that_does_not_fit_fails_the_queries_that_use_it() {
+    with_runtime(async || {
+        let node = Node::start().await;
+        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
+        let old = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"},{"name":"ts","type":"long"}]}"#;
+        let new = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"},
+            {"name":"ts","type":{"type":"long","logicalType":"timestamp-micros"}},
+            {"name":"big","type":"long","default":3000000000},{"name":"small","type":"long","default":7},
+            {"name":"never","type":{"type":"long","logicalType":"timestamp-millis"},"default":9223372036854775807}]}"#;
+        topic(&node, "av", "AVRO", [(old, &[2, 2]), (new, &[4, 2, 2, 2, 2])]).await;
+        sql.execute("CREATE STREAM s (id INT, big INT, small INT) WITH (KAFKA_TOPIC='av', VALUE_FORMAT='AVRO');").await;
+        let cases = [
+            ("big FROM s", "the default of BIG"),
+            ("* FROM s", "offset 0 of av"),
+            ("id, small FROM s", "[1,7][2,1]"),
+            ("ts FROM av", "its unit is unknown"),
+            ("never FROM av", "offset 0 of av"),
+            ("id, big FROM av", "[1,3000000000][2,1]"),
+        ];
+        check(&sql, json!({}), &cases).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
 fn each_query_reports_the_data_that_its_converters_drop() {
     with_runtime(async || {
         let node = Node::start().await;

@@ -34,6 +34,8 @@ fn a_plain_view_is_a_named_query_that_survives_a_restart() {
         check(&sql, json!({}), &[("* FROM large", r#"["b",4]"#), ("* FROM spelled", "[1]")]).await;
         sql.has("SELECT * FROM t;", &[json!([6])]).await;
         assert_eq!(sql.execute("SHOW VIEWS;").await[0]["views"][1]["name"], "LARGE");
+        assert_eq!(sql.execute("DESCRIBE doubled;").await[0]["sourceDescription"]["fields"][0]["name"], "ID");
+        assert_eq!(sql.execute("EXPLAIN large;").await[0]["queryDescription"]["sources"], json!(["B"]));
         for (statement, cause) in [
             ("DROP VIEW doubled;", "LARGE"),
             ("DROP VIEW t;", "DROP MATERIALIZED VIEW"),
@@ -99,6 +101,46 @@ fn a_view_does_not_return_the_rows_of_a_deleted_topic() {
         assert!(is_refused().await, "after a restart");
         sql.execute(&format!("DROP MATERIALIZED VIEW t; {view}")).await;
         sql.has("SELECT * FROM t;", &[json!(["b"])]).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn every_server_refuses_a_view_that_has_stopped_at_a_record() {
+    with_node(async |cluster| {
+        let servers = [cluster.sql(&[]).await, cluster.sql(&[]).await];
+        create(&cluster, &[("a", 1)]).await;
+        servers[0].execute(&format!("{TABLE} CREATE MATERIALIZED VIEW t AS SELECT k, n FROM b;")).await;
+        servers[1].has("SELECT * FROM t;", &[json!(["a", 1])]).await;
+        cluster.produce("b", &[("b", r#"{"n":3000000000}"#.to_owned())]).await;
+        for sql in &servers {
+            let is_refused = async || {
+                let (status, error) = sql.query("SELECT * FROM t;").await;
+                status == 400 && error.to_string().contains("offset 1 of b")
+            };
+            eventually("the view is refused", is_refused).await;
+        }
+        for sql in servers {
+            sql.server.stop().await;
+        }
+    });
+}
+
+#[test]
+fn the_columns_of_a_topic_follow_its_appended_deleted_and_replaced_records() {
+    with_node(async |cluster| {
+        let (sql, admin) = (cluster.sql(&[]).await, cluster.admin().await);
+        let is = async |rows| check(&sql, json!({}), &[("* FROM b", rows)]).await;
+        create(&cluster, &[("a", 1)]).await;
+        is(r#"["a",1]"#).await;
+        cluster.produce("b", &[("b", r#"{"m":0.5}"#.to_owned())]).await;
+        is(r#"["a",1,null]["b",null,0.5]"#).await;
+        admin.delete_records(&[(TopicPartition::new("b", 0), 1)].into()).await.unwrap();
+        is(r#"["b",0.5]"#).await;
+        admin.delete_topics(&["b".to_owned()]).await.unwrap().remove("b").unwrap().unwrap();
+        create(&cluster, &[("c", 2), ("d", 3)]).await;
+        admin.delete_records(&[(TopicPartition::new("b", 0), 1)].into()).await.unwrap();
+        is(r#"["d",3]"#).await;
         sql.server.stop().await;
     });
 }

@@ -117,7 +117,8 @@ fn a_view_reads_added_partitions_of_an_undeclared_topic_and_stops_at_another_typ
         cluster.produce("numbers", &[("a", r#"{"n":"many"}"#.to_owned())]).await;
         eventually("the view names the remedy", async || explain(&sql).await.to_string().contains("CREATE STREAM"))
             .await;
-        eventually("its result warns", async || response(&sql, "* FROM t", &json!({})).await.contains("CTAS_T_")).await;
+        let is_refused = async || response(&sql, "* FROM t", &json!({})).await.contains("cannot read a record");
+        eventually("its result is refused", is_refused).await;
         sql.server.stop().await;
     });
 }

@@ -47,29 +47,40 @@ fn element(schema: &Schema) -> Option<&Schema> {
     if let Type::Array(inner) | Type::Map(_, inner) = &schema.kind { Some(inner) } else { None }
 }
 
-fn complete_row(columns: &[Field], writer: &Schema, latest: &Schema, row: &mut [Value]) {
+/// Fills the `used` ones among some columns.
+fn complete_row(
+    (columns, used): (&[Field], &[Field]),
+    writer: &Schema,
+    latest: &Schema,
+    row: &mut [Value],
+) -> Result<(), String> {
     for (column, value) in columns.iter().zip(row) {
+        let Some(used) = used.iter().find(|used| used.name == column.name) else { continue };
         match (field_of(writer, column), field_of(latest, column)) {
-            (Some(writer), Some(latest)) => complete(&column.sql_type, writer, latest, value),
+            (Some(writer), Some(latest)) => complete((&column.sql_type, &used.sql_type), writer, latest, value)?,
             (None, Some(latest)) if let Some(default) = &latest.default => {
-                let default = read::value(&column.sql_type, latest, default, Part::Value, None, &String::new);
-                *value = default.unwrap_or(Value::Null);
+                let path = || format!("the default of {}", column.name);
+                *value = read::value(&column.sql_type, latest, default, Part::Value, None, &path)?;
             }
             _ => {}
         }
     }
+    Ok(())
 }
 
-fn complete(sql_type: &SqlType, writer: &Schema, latest: &Schema, value: &mut Value) {
-    match (sql_type, value, element(writer).zip(element(latest))) {
-        (SqlType::Struct(fields), Value::Struct(row), _) => complete_row(fields, writer, latest, Arc::make_mut(row)),
-        (SqlType::Array(inner), Value::Array(all), Some((writer, latest))) => {
-            Arc::make_mut(all).iter_mut().for_each(|one| complete(inner, writer, latest, one));
+/// Fills the structs in a value, given its type and the used part of that.
+fn complete(types: (&SqlType, &SqlType), writer: &Schema, latest: &Schema, value: &mut Value) -> Result<(), String> {
+    match (types, value, element(writer).zip(element(latest))) {
+        ((SqlType::Struct(fields), SqlType::Struct(used)), Value::Struct(row), _) => {
+            complete_row((fields, used), writer, latest, Arc::make_mut(row))
         }
-        (SqlType::Map(_, inner), Value::Map(all), Some((writer, latest))) => {
-            Arc::make_mut(all).iter_mut().for_each(|(_, one)| complete(inner, writer, latest, one));
+        ((SqlType::Array(inner), SqlType::Array(used)), Value::Array(all), Some((writer, latest))) => {
+            Arc::make_mut(all).iter_mut().try_for_each(|one| complete((inner, used), writer, latest, one))
         }
-        _ => {}
+        ((SqlType::Map(_, inner), SqlType::Map(_, used)), Value::Map(all), Some((writer, latest))) => {
+            Arc::make_mut(all).iter_mut().try_for_each(|(_, one)| complete((inner, used), writer, latest, one))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -104,13 +115,14 @@ impl Defaults {
             });
             self.latest.get_or_init(|| reader);
         }
-        match (self.latest.get().and_then(Option::as_ref), columns, row) {
-            (Some(latest), [only], [value]) if self.is_unwrapped => {
-                complete(&only.sql_type, writer, &latest.schema, value)
+        let Some(latest) = self.latest.get().and_then(Option::as_ref) else { return Ok(()) };
+        let completed = match (columns, row) {
+            ([Field { sql_type: SqlType::Struct(fields), .. }], [Value::Struct(row)]) if self.is_unwrapped => {
+                complete_row((fields, &self.used), writer, &latest.schema, Arc::make_mut(row))
             }
-            (Some(latest), _, row) => complete_row(columns, writer, &latest.schema, row),
-            _ => {}
-        }
-        Ok(())
+            _ if self.is_unwrapped => Ok(()),
+            (_, row) => complete_row((columns, &self.used), writer, &latest.schema, row),
+        };
+        completed.map_err(|cause| FormatError::Deserialize(format!("Cannot decode a record of topic {topic}: {cause}")))
     }
 }

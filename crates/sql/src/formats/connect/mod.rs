@@ -181,7 +181,9 @@ impl Connect {
             }
         };
         if let (Some(reader), Ok(Data { schema: Some(writer), value })) = (&self.reader, &data) {
-            reader.observe_record(writer, value);
+            reader
+                .observe_record(writer, value)
+                .map_err(|cause| FormatError::Deserialize(message(cause.to_owned())))?;
         }
         // The defaults of one message type do not apply to another.
         let is_other = self.reader.as_ref().is_some_and(|reader| reader.observe_message(bytes, headers));

@@ -35,8 +35,7 @@ const UNIONS: [&str; 2] = ["io.confluent.connect.avro.Union", "io.confluent.conn
 const VALUE: &str = "VALUE";
 const OTHER_MESSAGES: &str =
     "Some records appear to have another Protobuf message type. Their fields were matched by name";
-const OTHER_UNITS: &str =
-    "A field has another time unit in some records than in the latest schema, and was not converted";
+const OTHER_UNITS: &str = "A field is a time in only one of its schema and the latest schema, so its unit is unknown. CREATE STREAM can declare it as BIGINT";
 
 /// The schema of a key or value, and the position of its message type if the schema is Protobuf.
 #[derive(Debug, Clone)]
@@ -152,12 +151,13 @@ impl ReaderSchema {
         is_other
     }
 
-    /// Collects what the row of a record does not show.
-    pub(super) fn observe_record(&self, writer: &Arc<Schema>, value: &ConnectValue) {
-        self.observe(writer);
+    /// Collects what the row of a record does not show. Fails if its times cannot be converted.
+    pub(super) fn observe_record(&self, writer: &Arc<Schema>, value: &ConnectValue) -> Result<(), &'static str> {
+        self.observe(writer)?;
         if self.is_json {
             self.observe_value(writer, value, &String::new);
         }
+        Ok(())
     }
 
     fn observe_value(&self, schema: &Schema, value: &ConnectValue, path: &dyn Fn() -> String) {
@@ -211,20 +211,19 @@ impl ReaderSchema {
         self.notes.list().into_iter().chain(omission).collect()
     }
 
-    /// Collects the omitted fields of a record's schema.
-    fn observe(&self, writer: &Arc<Schema>) {
-        {
-            let mut writers = self.writers.lock();
-            if writers.iter().any(|known| known.as_ptr() == Arc::as_ptr(writer)) {
-                return;
-            }
-            writers.truncate(MAX_WRITERS - 1);
-            writers.push(Arc::downgrade(writer));
+    /// Checks the time units of a record's schema, and collects its omitted fields.
+    fn observe(&self, writer: &Arc<Schema>) -> Result<(), &'static str> {
+        let mut writers = self.writers.lock();
+        if writers.iter().any(|known| known.as_ptr() == Arc::as_ptr(writer)) {
+            return Ok(());
         }
         if self.has_other_units(writer, self.root()) {
-            self.notes.report("other_time_unit", "", |first| first.with_message(OTHER_UNITS));
+            return Err(OTHER_UNITS);
         }
+        writers.truncate(MAX_WRITERS - 1);
+        writers.push(Arc::downgrade(writer));
         collect_omitted(writer, "", &mut self.omitted.lock());
+        Ok(())
     }
 
     /// The warning for the omitted fields of the records so far.
@@ -320,12 +319,13 @@ fn struct_target(columns: &[Field], reader: &Schema, is_whole: bool) -> Schema {
             return ConnectField { name: name.clone(), schema: of_type(sql_type).into() };
         };
         let mut schema = target(sql_type, reader);
-        schema.default = reader.default.as_ref().filter(|_| !is_union).and_then(|default| {
-            if reader.kind == Type::String {
-                return Some(default.clone());
-            }
-            let value = read::value(sql_type, reader, default, Part::Value, Some(&schema), &String::new).ok()?;
-            write::value(sql_type, &schema, &value).ok()
+        schema.default = reader.default.as_ref().filter(|_| !is_union).map(|default| {
+            let converted = || {
+                let value = read::value(sql_type, reader, default, Part::Value, Some(&schema), &String::new).ok()?;
+                write::value(sql_type, &schema, &value).ok()
+            };
+            // A default that does not fit the column fails again in each record that needs it.
+            (reader.kind != Type::String).then(converted).flatten().unwrap_or_else(|| default.clone())
         });
         ConnectField { name: name.clone(), schema: schema.into() }
     };
@@ -393,7 +393,7 @@ mod tests {
         let reader = ReaderSchema::of(empty.clone());
         for number in 0..=MAX_WRITERS {
             let parameters = [(UNREAD.to_owned(), format!("{number}{}", "é".repeat(MAX_NAME_BYTES)))].into();
-            reader.observe(&Arc::new(Schema { parameters, ..empty.clone() }));
+            reader.observe(&Arc::new(Schema { parameters, ..empty.clone() })).unwrap();
         }
         assert_eq!(reader.writers.lock().len(), MAX_WRITERS);
         let warning = reader.omission_warning().unwrap().message;

@@ -319,6 +319,19 @@ impl InferredObject {
         self.members.iter().map(field).collect()
     }
 
+    /// Its size on the heap.
+    pub(crate) fn bytes(&self) -> usize {
+        let bytes = |Member { name, kind, .. }: &Member| {
+            let mut kind = kind;
+            while let Kind::Array(element) = kind {
+                kind = element;
+            }
+            let nested = if let Kind::Object(object) = kind { object.bytes() } else { 0 };
+            2 * size_of::<Member>() + 3 * name.len() + nested
+        };
+        self.members.iter().map(bytes).sum()
+    }
+
     /// Notes how the records spell the fields of nested objects.
     pub(crate) fn add_spellings(&self, spellings: &mut FieldSpellings) {
         for member in &self.members {

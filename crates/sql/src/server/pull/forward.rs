@@ -20,7 +20,7 @@ use crate::causes::PROCESSING_ERROR;
 use crate::expression::COMPARED_AS_TEXT;
 use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE, LIKELY_MISTAKE};
 use crate::server::engine::{Engine, Session};
-use crate::server::fault::Fault;
+use crate::server::fault::{FAILED_EXPRESSION, Fault};
 use crate::server::metastore::PersistentQuery;
 use crate::server::others::Forwarded;
 use crate::server::rest::{Form, PARTITIONS_CONFIRMED, WITH_DIAGNOSTICS};
@@ -34,9 +34,9 @@ pub(super) const IS_FORWARDED: &str = "request.ksql.query.pull.skip.forwarding";
 const PARTITIONS: &str = "request.ksql.query.pull.partition";
 /// The [`version`] of the query whose stores a forwarded request reads.
 const VERSION: &str = "request.ksql.ottla.query.version";
-/// Time for the rows of a server.
 /// The value of `NOW()` on the server that has forwarded the query.
 pub(super) const NOW: &str = "request.ksql.ottla.query.now.ms";
+/// Time for the rows of a server.
 const PATIENCE: Duration = Duration::from_secs(30);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 const OLDER_SERVER: &str = "The result may be incomplete while tasks move, because this server runs an older release";
@@ -117,7 +117,7 @@ impl Engine {
                 login: asked.login,
                 patience: PATIENCE,
             };
-            let answer = self.ask(host, forwarded).await.map_err(|fault| forwarding_failure(host, &fault))?;
+            let answer = self.ask(host, forwarded).await.map_err(|fault| forwarding_failure(host, fault))?;
             wanted.warnings.lock().extend(on_server(host, warnings_in(&answer, wanted.keys.is_some())));
             let rows = if form == Form::Protobuf { messages(&answer) } else { lines(&answer) };
             rows.map_err(|error| Fault::server(format!("The rows on {host} cannot be read: {error}")))
@@ -140,7 +140,10 @@ fn forwarded_session(session: &Session, omits_open_windows: bool) -> Session {
 }
 
 /// The error for the client, with its remedy.
-fn forwarding_failure(host: &str, cause: &Fault) -> Fault {
+fn forwarding_failure(host: &str, cause: Fault) -> Fault {
+    if cause.code == FAILED_EXPRESSION {
+        return cause;
+    }
     Fault::server(if cause.message.contains(&format!("may not set {OPEN_WINDOWS}")) {
         format!("Server {host} runs a release that cannot omit open windows. Upgrade it, or set {OPEN_WINDOWS}=true.")
     } else {
@@ -226,7 +229,7 @@ mod tests {
 
     #[test]
     fn an_older_server_that_refuses_to_omit_open_windows_is_not_reported_as_down() {
-        let message = |cause: &str| forwarding_failure("sql-2:8088", &Fault::server(cause)).message;
+        let message = |cause: &str| forwarding_failure("sql-2:8088", Fault::server(cause)).message;
         let refused = message("A session may not set ottla.sql.query.open.windows.enabled. UNSET ...");
         assert!(refused.contains("sql-2:8088") && refused.contains("Upgrade it"), "{refused}");
         assert!(message("connection refused").ends_with("retry in a minute. connection refused"));

@@ -71,22 +71,37 @@ impl Engine {
         Some(stopped_warning(&state, id, status, actor))
     }
 
-    /// Refuses to read a topic that depends on a view with the rows of a deleted topic.
-    pub(super) fn check_valid(&self, topic: &str) -> Result<(), Fault> {
-        let writers = self.queries.upstream.of(&self.journal.state(), topic);
-        let invalid = writers.iter().find_map(|id| Some((id, self.queries.get(id)?.invalid.get()?.clone())));
-        invalid.map_or(Ok(()), |(id, cause)| Err(Fault::statement(format!("{id} has stopped, because {cause}"))))
+    /// Refuses to read a topic that depends on a view which has the rows of a deleted topic, or has stopped at a record.
+    pub(in crate::server) fn check_valid(&self, topic: &str, actor: &Actor) -> Result<(), Fault> {
+        for id in self.queries.upstream.of(&self.journal.state(), topic).iter() {
+            let Some(running) = self.queries.get(id) else { continue };
+            let cause = match (running.invalid.get(), running.unreadable_record()) {
+                (Some(cause), _) => cause.clone(),
+                (None, Some(cause)) => format!("it cannot read a record: {cause}"),
+                (None, None) => continue,
+            };
+            return Err(self.stopped_view(id, &cause, actor));
+        }
+        Ok(())
+    }
+
+    /// The cause can contain data of the view's sources.
+    fn stopped_view(&self, id: &str, cause: &str, actor: &Actor) -> Fault {
+        Fault::statement(match self.may_read_sources(id, actor) {
+            true => format!("{id} has stopped, because {cause}"),
+            false => "A view that this query depends on has stopped. SHOW QUERIES has the cause".to_owned(),
+        })
     }
 
     /// As [`Self::check_valid`], also for a topic that was recreated since the last periodic check.
-    pub(super) async fn check_valid_now(&self, topic: &str) -> Result<(), Fault> {
-        self.check_valid(topic)?;
+    pub(super) async fn check_valid_now(&self, topic: &str, actor: &Actor) -> Result<(), Fault> {
+        self.check_valid(topic, actor)?;
         let state = self.journal.state();
         for id in self.queries.upstream.of(&state, topic).iter() {
             if let Some(query) = state.queries.get(id).filter(|query| query.plan.is_view())
                 && let Some(cause) = recreated::check_view(self.admin.cluster(), &query.plan, &query.settings).await?
             {
-                return Err(Fault::statement(format!("{id} has stopped, because {cause}")));
+                return Err(self.stopped_view(id, &cause, actor));
             }
         }
         Ok(())

@@ -23,7 +23,7 @@ use crate::catalog::{Column, Place, QueryKind, Source};
 use crate::causes::Causes;
 use crate::relational::{Program, Reading};
 use crate::server::engine::Engine;
-use crate::server::fault::Fault;
+use crate::server::fault::{FAILED_EXPRESSION, Fault};
 use crate::server::rest::{Item, Rows};
 use crate::server::running::Running;
 use crate::server::session::OPEN_WINDOWS;
@@ -117,7 +117,7 @@ impl Engine {
         }
         let mut warnings = planned.warnings.clone();
         let (topic, keeper) = (&source.topic.name, Some(running.query.plan.id.as_str()));
-        self.check_valid(topic)?;
+        self.check_valid(topic, actor)?;
         let is_forwarded = asked.session.contains_key(forward::IS_FORWARDED);
         if keys.is_some() {
             warnings.extend(self.halted_writer(topic, keeper, actor));
@@ -150,7 +150,7 @@ impl Engine {
             warnings: Default::default(),
         });
         let (mut found, others) = self.rows_of(&running, &wanted, asked).await?;
-        wanted.failure.lock().take().map_or(Ok(()), |message| Err(Fault::server(message)))?;
+        wanted.failure.lock().take().map_or(Ok(()), |message| Err(Fault::new(FAILED_EXPRESSION, message)))?;
         warnings.extend(std::mem::take(&mut *wanted.warnings.lock()));
         let (sender, items) = mpsc::channel(MAX_WAITING);
         task::spawn("pull query", async move {

@@ -18,6 +18,7 @@ mod plan;
 mod routes;
 mod run;
 mod sample;
+mod sample_cache;
 mod scan;
 mod snapshot;
 mod stores;
@@ -44,6 +45,7 @@ use crate::scan::{MEMORY_MAX, Memory};
 use crate::topology::View;
 use plan::{Named, Origin, Planned};
 use sample::Progress;
+pub(super) use sample_cache::SampleCache;
 use scan::WINDOW_EXPIRY;
 use stores::{CLOSE_TIME_UNKNOWN, LOST_OFFSETS};
 
@@ -196,7 +198,7 @@ impl Engine {
     }
 
     /// The columns of a query's result.
-    pub(super) async fn result_columns(self: &Arc<Self>, asked: Asked<'_>) -> Result<Vec<Column>, Fault> {
+    pub(in crate::server) async fn result_columns(self: &Arc<Self>, asked: Asked<'_>) -> Result<Vec<Column>, Fault> {
         let (sources, _place) = (Box::pin(self.sources_of(asked)).await?, self.readers.enter()?);
         Ok(Box::pin(self.plan_pull(asked, sources, &Progress::default())).await?.columns())
     }

@@ -1,14 +1,15 @@
 //! Reads the records from which the columns of a topic are inferred.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ottla_connect_api::framing::Side;
-use ottla_env::{task, time};
+use ottla_env::task;
+use ottla_env::time::{self, Instant};
 use tokio::sync::mpsc;
 
 use super::run::{BATCH_BYTES, REPORT_INTERVAL};
+use super::sample_cache::{Ends, Ranges, SampleCache};
 use super::snapshot::{Chunk, Cursor, FETCH_PARTITIONS, ReadAhead, Snapshot};
 use crate::formats::MessageId;
 use crate::scan::{Bounds, Sample};
@@ -47,9 +48,9 @@ pub(super) async fn sample(
     snapshot: &Snapshot,
     records: u64,
     bounds: &Bounds,
-    progress: &Progress,
+    (progress, cache): (&Progress, &SampleCache),
 ) -> Result<Sample, Fault> {
-    let (ends, unread) = sample_ends(snapshot, &snapshot.cursors, records, Sample::default(), progress).await?;
+    let Ends { sample: ends, unread, .. } = Box::pin(ends_of_topic(snapshot, records, progress, cache)).await?;
     if unread.is_empty() {
         return Ok(ends);
     }
@@ -64,21 +65,42 @@ pub(super) async fn sample(
     });
     // The newest records determine the message types.
     let (message, key_message) = (ends.message.clone(), ends.key_message.clone());
-    let (mut both, _) = sample_ends(snapshot, &selected, records, ends, progress).await?;
+    let mut both = sample_ends(snapshot, &selected, records, (ends, &mut Ranges::new()), progress).await?;
     both.message = message.or(both.message.take());
     both.key_message = key_message.or(both.key_message.take());
     Ok(both)
 }
 
-/// Adds about `records` records at each end of the ranges, in proportion to their sizes. Also returns the offsets from
-/// the first to the last unread record of each partition.
+/// Samples both ends of a topic, or of the records that a cached sample lacks.
+async fn ends_of_topic(
+    snapshot: &Snapshot,
+    records: u64,
+    progress: &Progress,
+    cache: &SampleCache,
+) -> Result<Ends, Fault> {
+    let (key, now) = ((Arc::clone(&snapshot.topic.name), snapshot.topic.id, records), Instant::now());
+    let cached = cache.get(&key).and_then(|ends| Some((ends.appended(&snapshot.cursors, now)?, Ends::clone(&ends))));
+    let (ranges, mut ends) = cached.unwrap_or_else(|| {
+        let (sample, covered, unread) = Default::default();
+        (snapshot.cursors.clone(), Ends { sample, covered, unread, began: now })
+    });
+    if !ranges.is_empty() {
+        ends.sample = sample_ends(snapshot, &ranges, records, (ends.sample, &mut ends.unread), progress).await?;
+        ends.covered = snapshot.cursors.iter().map(|cursor| (cursor.partition, cursor.offsets.clone())).collect();
+        cache.put(key, Arc::new(ends.clone()));
+    }
+    Ok(ends)
+}
+
+/// Adds about `records` records at each end of the ranges, in proportion to their sizes. Extends `unread` to the last
+/// unread record of each partition.
 async fn sample_ends(
     snapshot: &Snapshot,
     ranges: &[Cursor],
     records: u64,
-    mut sample: Sample,
+    (mut sample, unread): (Sample, &mut Ranges),
     progress: &Progress,
-) -> Result<(Sample, BTreeMap<i32, Range<i64>>), Fault> {
+) -> Result<Sample, Fault> {
     let total: u64 = ranges.iter().map(Cursor::remaining).sum();
     progress.total.fetch_add(total.min(records.saturating_mul(2)), Ordering::Relaxed);
     let (mut cursors, mut shares) = (Vec::new(), Vec::new());
@@ -87,7 +109,7 @@ async fn sample_ends(
         shares.push(i64::try_from(share).unwrap_or(i64::MAX));
         cursors.push(Cursor { fetch_bytes: FETCH_BYTES, ..whole.clone() });
     }
-    let (mut unread, mut batch, mut bytes) = (BTreeMap::<i32, Range<i64>>::new(), Vec::new(), 0);
+    let (mut batch, mut bytes) = (Vec::new(), 0);
     // The first pass reads the start of each partition, and leaves the cursors for its end.
     for is_first_pass in [true, false] {
         let (current, mut ahead) = (std::mem::take(&mut cursors), ReadAhead::default());
@@ -124,7 +146,7 @@ async fn sample_ends(
             }
         }
     }
-    Ok((observe(sample, batch).await, unread))
+    Ok(observe(sample, batch).await)
 }
 
 /// Adds the given number of records of each chunk.

@@ -24,6 +24,7 @@ use crate::relational::{Batch, Reading};
 use crate::scan::{Bounds, Options, Scan};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
+use crate::server::reports::QUERY_FAILED;
 use crate::server::rest::{Item, Rows};
 use crate::topology::view;
 
@@ -86,9 +87,14 @@ impl Engine {
         warnings: &mut Vec<Diagnostic>,
     ) -> Result<Snapshot, Fault> {
         let settings = self.settings(asked.session);
-        Box::pin(self.check_valid_now(topic)).await?;
+        Box::pin(self.check_valid_now(topic, asked.actor)).await?;
         warnings.extend(Box::pin(self.await_writers(topic, None, consistency, &settings, asked.actor)).await?);
         warnings.extend(Box::pin(self.warnings_of_others(topic, None, asked.login, None)).await);
+        // A view may have stopped during the wait, or on another server.
+        self.check_valid(topic, asked.actor)?;
+        if let Some(failure) = warnings.iter().find(|warning| warning.code == QUERY_FAILED) {
+            return Err(Fault::statement(&failure.message));
+        }
         let selects_partitions = filter.into_iter().flat_map(columns).any(|(_, name)| name == ROWPARTITION);
         Snapshot::take_with(self.admin.cluster(), topic, self.budget.memory(), selects_partitions).await
     }

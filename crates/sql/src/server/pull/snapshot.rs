@@ -158,7 +158,7 @@ pub(super) struct Snapshot {
     admin: Admin,
     reader: RangeReader,
     memory: Memory,
-    topic: Arc<TopicView>,
+    pub(super) topic: Arc<TopicView>,
     /// The partitions that have records to read.
     pub(super) cursors: Vec<Cursor>,
     /// The partitions that end at an open transaction, with its offset.

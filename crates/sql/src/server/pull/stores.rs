@@ -17,7 +17,7 @@ use super::materialized::Selection;
 use super::routes::{Routes, routes, unavailable};
 use super::{Asked, TABLE_SCAN};
 use crate::server::engine::Engine;
-use crate::server::fault::Fault;
+use crate::server::fault::{FAILED_EXPRESSION, Fault};
 use crate::server::query_report::QueryReport;
 use crate::server::running::Running;
 use crate::topology::{Key, Row, View};
@@ -121,7 +121,8 @@ impl Engine {
                 }
                 Err(fault) => fault,
             };
-            if began.elapsed() > PATIENCE || wanted.is_too_large.load(Ordering::Relaxed) {
+            let is_final = failure.code == FAILED_EXPRESSION || wanted.is_too_large.load(Ordering::Relaxed);
+            if is_final || began.elapsed() > PATIENCE {
                 return Err(failure);
             }
             time::sleep(pause).await;

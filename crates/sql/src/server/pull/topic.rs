@@ -116,7 +116,8 @@ impl Engine {
         (bounds, progress): (&Bounds, &Progress),
         settings: &Settings,
     ) -> Result<InferredTopic, Fault> {
-        let sampled = Box::pin(sample(snapshot, sample_size(settings)?, bounds, progress)).await?;
+        let sampled =
+            Box::pin(sample(snapshot, sample_size(settings)?, bounds, (progress, &self.topic_checks.samples))).await?;
         let (engine, permit) = (Arc::clone(self), self.registry_permit(self.schemas.is_some()).await?);
         let (name, topic, settings) = (name.to_owned(), topic.to_owned(), settings.clone());
         let infer = move || {

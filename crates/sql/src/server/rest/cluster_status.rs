@@ -1,6 +1,7 @@
 //! `/clusterStatus`: the servers of the service with their tasks.
 
 use ottla_client::rights::{Actor, Operation};
+use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time;
 use serde_json::{Map, Value as Json, json};
 
@@ -9,7 +10,7 @@ use super::form::WITH_DIAGNOSTICS;
 use crate::server::access;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
-use crate::server::reports::QUERIES;
+use crate::server::reports::{QUERIES, QUERY_FAILED};
 use crate::server::warnings::{lists, objects};
 
 /// The query of a request that wants this server alone.
@@ -44,7 +45,11 @@ pub(super) fn warnings(
     access::check(actor, Operation::Read, [topic])?;
     let state = engine.journal.state();
     let keeper = keeper.filter(|id| state.queries.contains_key(*id) && state.sees_query(actor, id));
-    let mut lists = lists(&engine.upstream_warnings(keeper, topic, actor));
+    let mut warnings = engine.upstream_warnings(keeper, topic, actor);
+    warnings.extend(
+        engine.check_valid(topic, actor).err().map(|fault| Diagnostic::warning(QUERY_FAILED, "", fault.message)),
+    );
+    let mut lists = lists(&warnings);
     Ok(if query == Some(WITH_DIAGNOSTICS) { lists } else { lists["warnings"].take() })
 }
 

@@ -11,7 +11,7 @@ use super::statements::{Request, entity};
 use super::value::schema;
 use crate::ast::Listing;
 use crate::ast::{Parsed, SourceKind, Statement};
-use crate::catalog::{Column, Place, Source};
+use crate::catalog::{Column, Place, PlainView, Source};
 use crate::functions::Described;
 use crate::planner::QueryPlan;
 use crate::relational;
@@ -114,6 +114,24 @@ async fn source(
     Ok(with_view_flag(description, source))
 }
 
+/// Its columns are those that its query has now, so it takes the permissions of that query.
+async fn plain_view(
+    engine: &Arc<Engine>,
+    view: &PlainView,
+    is_extended: bool,
+    request: &Request,
+) -> Result<Json, Fault> {
+    let asked = Asked::without_client(&view.query, &request.session, &request.actor);
+    let mut columns = engine.result_columns(asked).await?;
+    columns.iter_mut().zip(&view.columns).for_each(|(column, name)| column.field.name.clone_from(name));
+    Ok(json!({
+        "name": view.name, "windowType": null, "readQueries": [], "writeQueries": [], "fields": fields(&columns),
+        "type": "VIEW", "timestamp": "", "statistics": "", "errorStats": "", "extended": is_extended, "keyFormat": "",
+        "valueFormat": "", "topic": "", "partitions": 0, "replication": 0, "statement": view.query.text,
+        "queryOffsetSummaries": [], "sourceConstraints": [], "clusterStatistics": [], "clusterErrorStats": [],
+    }))
+}
+
 /// `DESCRIBE` with a name. A topic is described in an error, because scripts use the statement to test whether a stream
 /// or table exists.
 pub(super) async fn named(
@@ -123,6 +141,9 @@ pub(super) async fn named(
     is_extended: bool,
     request: &Request,
 ) -> Result<Json, Fault> {
+    if let Some(view) = engine.journal.state().catalog.view(name) {
+        return Box::pin(plain_view(engine, view, is_extended, request)).await;
+    }
     let is_declared = engine.journal.state().catalog.source(name).is_some();
     let reports = engine.local_reports(&request.actor).await;
     let mut described = source(engine, &reports, &request.actor, name, is_extended).await;
@@ -278,9 +299,13 @@ fn description(engine: &Engine, plan: &QueryPlan, text: &str, session: &Session)
     description
 }
 
-/// `EXPLAIN` with the id of a query, or the name of a materialized view.
-pub(super) async fn query(engine: &Engine, request: &Request, parsed: &Parsed, id: &str) -> Result<Json, Fault> {
+/// `EXPLAIN` with the id of a query, or the name of a view.
+pub(super) async fn query(engine: &Arc<Engine>, request: &Request, parsed: &Parsed, id: &str) -> Result<Json, Fault> {
     let (state, actor) = (engine.journal.state(), &request.actor);
+    if let Some(view) = state.catalog.view(id).filter(|view| state.sees_view(actor, view)) {
+        let explained = Parsed { statement: Statement::Select(view.query.clone()), text: view.query.text.clone() };
+        return Box::pin(explain(engine, parsed, &explained, request)).await;
+    }
     let query = state.queries.get(id).or_else(|| state.view_query(id));
     let query = query.filter(|query| state.sees_query(actor, &query.plan.id)).map(Arc::clone);
     let query = query.ok_or_else(|| {

@@ -73,8 +73,7 @@ impl Body {
         };
         match &parsed.statement {
             Statement::Select(query) => {
-                let now_ms = ottla_env::time::wall_clock_ms();
-                let asked = Asked { query, session: &session, actor, login, form, progress, now_ms };
+                let asked = Asked { login, form, progress, ..Asked::without_client(query, &session, actor) };
                 let rows = engine.pull(asked).await;
                 rows.map(Selected::Rows).map_err(|fault| fault.of_statement(&parsed.text, &[]))
             }
