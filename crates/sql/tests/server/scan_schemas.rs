@@ -106,14 +106,22 @@ fn a_default_or_a_time_unit_that_does_not_fit_fails_the_queries_that_use_it() {
         let new = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"},
             {"name":"ts","type":{"type":"long","logicalType":"timestamp-micros"}},
             {"name":"big","type":"long","default":3000000000},{"name":"small","type":"long","default":7},
+            {"name":"clock","type":{"type":"long","logicalType":"time-micros"},"default":1500},
             {"name":"never","type":{"type":"long","logicalType":"timestamp-millis"},"default":9223372036854775807}]}"#;
-        topic(&node, "av", "AVRO", [(old, &[2, 2]), (new, &[4, 2, 2, 2, 2])]).await;
+        topic(&node, "av", "AVRO", [(old, &[2, 2]), (new, &[4, 2, 2, 2, 0, 2])]).await;
+        let linked = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"},
+            {"name":"ts","type":{"type":"long","logicalType":"timestamp-millis"}},
+            {"name":"n","type":"int","default":7},{"name":"next","type":["null","R"],"default":null}]}"#;
+        topic(&node, "linked", "AVRO", [(old, &[2, 2]), (linked, &[4, 2, 2, 0])]).await;
+        sql.execute("CREATE STREAM l (id INT, n INT) WITH (KAFKA_TOPIC='linked', VALUE_FORMAT='AVRO');").await;
         sql.execute("CREATE STREAM s (id INT, big INT, small INT) WITH (KAFKA_TOPIC='av', VALUE_FORMAT='AVRO');").await;
         let cases = [
             ("big FROM s", "the default of BIG"),
             ("* FROM s", "offset 0 of av"),
             ("id, small FROM s", "[1,7][2,1]"),
             ("ts FROM av", "its unit is unknown"),
+            ("id, n FROM l", "[1,7][2,1]"),
+            ("clock FROM av", "offset 0 of av"),
             ("never FROM av", "offset 0 of av"),
             ("id, big FROM av", "[1,3000000000][2,1]"),
         ];

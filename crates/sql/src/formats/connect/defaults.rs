@@ -2,11 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use ottla_connect_api::SchemaStore;
 use ottla_connect_api::data::{Schema, Type};
+use ottla_connect_api::{SchemaStore, StoredSchema};
 use ottla_env::task;
 use ottla_schemas::SchemaType;
 use ottla_streams::runtime::work_memory::request;
+use serde_json::Value as Json;
 
 use super::{ReaderSchema, WatchedRegistry, is_field_of, read};
 use crate::formats::{FormatError, FormatName, Layout, Part};
@@ -84,6 +85,39 @@ fn complete(types: (&SqlType, &SqlType), writer: &Schema, latest: &Schema, value
     }
 }
 
+fn add_names<'f>(field: &'f Field, names: &mut Vec<&'f str>) {
+    names.push(&field.name);
+    let mut sql_type = &field.sql_type;
+    while let SqlType::Array(inner) | SqlType::Map(_, inner) = sql_type {
+        sql_type = inner;
+    }
+    if let SqlType::Struct(fields) = sql_type {
+        fields.iter().for_each(|inner| add_names(inner, names));
+    }
+}
+
+/// Removes the fields of an Avro schema that are not named, or that have no default other than null, at any depth.
+/// Returns whether a field remains.
+fn retain_defaults(schema: &mut Json, names: &[&str]) -> bool {
+    match schema {
+        Json::Array(branches) => {
+            branches.iter_mut().filter_map(|one| retain_defaults(one, names).then_some(())).count() > 0
+        }
+        Json::Object(members) => {
+            let Some(Json::Array(fields)) = members.get_mut("fields") else {
+                return members.iter_mut().any(|(key, inner)| key != "default" && retain_defaults(inner, names));
+            };
+            fields.retain_mut(|field| {
+                let is_named =
+                    field["name"].as_str().is_some_and(|own| names.iter().any(|name| is_field_of(own, name)));
+                is_named && (!field["default"].is_null() || retain_defaults(&mut field["type"], names))
+            });
+            !fields.is_empty()
+        }
+        _ => false,
+    }
+}
+
 impl Defaults {
     pub(super) fn new(layout: &Layout, registry: Option<&Arc<dyn SchemaStore>>, used: &[Field]) -> Option<Self> {
         let registry = WatchedRegistry::new(Arc::clone(registry.filter(|_| layout.format.name() == FormatName::Avro)?));
@@ -93,6 +127,20 @@ impl Defaults {
             _ => used.to_vec(),
         };
         Some(Self { registry, part: layout.part, is_unwrapped: layout.is_unwrapped(), used, latest: OnceLock::new() })
+    }
+
+    /// A recursive schema has a Connect form only without its recursive fields, which need not be used.
+    fn reader(&self, topic: &str, stored: StoredSchema) -> Result<Option<Arc<ReaderSchema>>, FormatError> {
+        let read = |stored| ReaderSchema::new(topic, FormatName::Avro, stored, None, &*self.registry);
+        read(stored.clone()).or_else(|error| {
+            let mut schema = serde_json::from_str(&stored.1).map_err(|_| error)?;
+            let mut names = Vec::new();
+            self.used.iter().for_each(|field| add_names(field, &mut names));
+            retain_defaults(&mut schema, &names);
+            let unusable =
+                |error| FormatError::Deserialize(format!("The defaults of topic {topic} cannot be read: {error}"));
+            read((stored.0, schema.to_string(), stored.2)).map_err(unusable)
+        })
     }
 
     /// Completes the row of a record.
@@ -109,10 +157,10 @@ impl Defaults {
         if self.latest.get().is_none() {
             let latest = task::wait(request(self.registry.latest(&self.part.subject(topic))));
             let latest = latest.map_err(|error| FormatError::Registry(error.message))?;
-            // A schema without a Connect form has no usable defaults.
-            let reader = latest.filter(|(_, stored)| stored.0 == SchemaType::Avro).and_then(|(_, stored)| {
-                ReaderSchema::new(topic, FormatName::Avro, stored, None, &*self.registry).ok()?
-            });
+            let reader = match latest.filter(|(_, stored)| stored.0 == SchemaType::Avro) {
+                Some((_, stored)) => self.reader(topic, stored)?,
+                None => None,
+            };
             self.latest.get_or_init(|| reader);
         }
         let Some(latest) = self.latest.get().and_then(Option::as_ref) else { return Ok(()) };

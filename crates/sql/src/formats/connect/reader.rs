@@ -197,11 +197,7 @@ impl ReaderSchema {
                         .is_some_and(|other| self.has_other_units(&field.schema, other))
                 })
             }
-            _ => match (read::time_unit(writer), read::time_unit(latest)) {
-                (Some(_), Some(_)) => false,
-                (None, Some((_, units))) => units > 1,
-                (own, None) => own.is_some(),
-            },
+            _ => read::time_unit(writer).is_some() != read::time_unit(latest).is_some(),
         }
     }
 
@@ -320,12 +316,13 @@ fn struct_target(columns: &[Field], reader: &Schema, is_whole: bool) -> Schema {
         };
         let mut schema = target(sql_type, reader);
         schema.default = reader.default.as_ref().filter(|_| !is_union).map(|default| {
-            let converted = || {
-                let value = read::value(sql_type, reader, default, Part::Value, Some(&schema), &String::new).ok()?;
-                write::value(sql_type, &schema, &value).ok()
-            };
-            // A default that does not fit the column fails again in each record that needs it.
-            (reader.kind != Type::String).then(converted).flatten().unwrap_or_else(|| default.clone())
+            if reader.kind == Type::String {
+                return default.clone();
+            }
+            let value = read::value(sql_type, reader, default, Part::Value, Some(&schema), &String::new).ok();
+            // This text fits no such column either, so it fails each record that needs the default.
+            let unfit = || ConnectValue::String("a default that is out of range".to_owned());
+            value.and_then(|value| write::value(sql_type, &schema, &value).ok()).unwrap_or_else(unfit)
         });
         ConnectField { name: name.clone(), schema: schema.into() }
     };

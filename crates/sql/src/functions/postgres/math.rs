@@ -143,7 +143,10 @@ fn power(call: &Call<'_>) -> Result<Value, FunctionError> {
         return Err(FunctionError::new("The exact power has too many digits. Cast the base to DOUBLE"));
     }
     let exact = BigDecimal::new(digits.pow(count), own_scale * i64::from(count));
-    let magnitude = i64::from(exponent.signum()) * exact.order_of_magnitude();
+    // The logarithm is truncated toward zero.
+    let is_fractional =
+        exact.order_of_magnitude() < 0 && exact.normalized().into_bigint_and_scale().0.magnitude().bits() > 1;
+    let magnitude = i64::from(exponent.signum()) * (exact.order_of_magnitude() + i64::from(is_fractional));
     let scale = (16 - magnitude).max(own_scale).clamp(0, MAX_PRECISION.into());
     let result = match *exponent < 0 {
         true => decimal::divide(&BigDecimal::from(1), &exact, scale as u32)?,
