@@ -34,6 +34,7 @@ const TYPED_PYTHON: &[&str] = &[
     "compat/hosted/services.py",
     "compat/operators",
     "compat/pipelines",
+    "compat/postgres",
     "compat/python/evolution",
     "compat/python/pull_queries",
     "compat/queries",

@@ -38,6 +38,7 @@ pub(crate) mod operators;
 pub(crate) mod parts;
 mod peer;
 pub(crate) mod pipelines;
+pub(crate) mod postgres;
 mod programs;
 #[expect(
     clippy::disallowed_types,
@@ -201,6 +202,9 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
     }
     if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == pipelines::NAME) {
         return pipelines::verb(rest);
+    }
+    if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == postgres::NAME) {
+        return postgres::verb(rest);
     }
     for generator in &queries::GENERATORS {
         if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == generator.name) {

@@ -114,6 +114,7 @@ Streams, SQL and connectors:
   streams-java          applications in Java and in Rust that write the same output, and take over each other's state
   sql                   the same SELECT as a push, a pull and a persistent query
   duckdb                1,000 generated pull queries, compared with DuckDB
+  postgres              psql, psycopg, asyncpg, SQLAlchemy, pgJDBC, node-postgres and pgx, compared with PostgreSQL
   debezium              records of Debezium's connectors and of Ottla's, from the same databases
   stores                connectors and tiered storage against ClickHouse, OpenSearch, SeaweedFS and Azurite
 

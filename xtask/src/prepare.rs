@@ -349,6 +349,11 @@ pub(crate) fn queries(root: &Path) -> Result<PathBuf> {
     python(root, "requirements")
 }
 
+/// The Python interpreter with PostgreSQL's clients.
+pub(crate) fn postgres(root: &Path) -> Result<PathBuf> {
+    python(root, "requirements-postgres")
+}
+
 /// Apache Kafka, its tools and Kafka Streams.
 pub(crate) fn java_alone(root: &Path) -> Prepared {
     let mut prepared = kafka_alone(root);

@@ -106,6 +106,7 @@ fn all_steps(total: &mut Count) {
     for generator in &queries::GENERATORS {
         step(total, generator.name, |count| generator.quick(count));
     }
+    step(total, compat::postgres::NAME, |count| compat::postgres::run(count, &[]));
 }
 
 fn in_parallel(

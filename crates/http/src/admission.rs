@@ -181,6 +181,25 @@ impl Users {
         if self.open_paths.iter().any(is_open) {
             return Ok(Caller::Anybody(address).into());
         }
+        self.admit_login(address, headers, verified).await
+    }
+
+    /// Why a server that has no [logins](Self::logins) refuses a client with a password.
+    pub(crate) fn without_passwords(&self) -> String {
+        match self.tokens {
+            Some(_) => "this listener requires authentication.method=BASIC".to_owned(),
+            None => self.reason.clone(),
+        }
+    }
+
+    /// As [`Self::admit`], for a path that is not open.
+    #[expect(clippy::result_large_err, reason = "the error is a response, and is sent at once")]
+    pub(crate) async fn admit_login(
+        &self,
+        address: IpAddr,
+        headers: &HeaderMap,
+        verified: &Verified,
+    ) -> Result<Admitted, Refused> {
         let refused = |failure| Refused { reply: self.challenge(), failure };
         let given = headers.get(header::AUTHORIZATION).ok_or_else(|| refused(None))?.to_str().unwrap_or_default();
         if let Some(token) = token_of(given) {

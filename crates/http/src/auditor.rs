@@ -46,6 +46,13 @@ impl Auditor {
         self.log.record(self.event(Kind::Login, action).with(outcome, None));
     }
 
+    /// Counts a rejected handshake or certificate, but not a closed connection.
+    pub(crate) fn tls_failed(&self, error: &std::io::Error) {
+        if error.kind() == std::io::ErrorKind::InvalidData {
+            self.login("TLS", Outcome::Denied);
+        }
+    }
+
     /// Saves the actions of a request before they start. Returns `None` if `actions` is empty.
     pub async fn begin(&self, actions: impl IntoIterator<Item = Action>) -> Option<Pending> {
         let events: Vec<Event> = actions.into_iter().map(|action| self.event(Kind::Change, action)).collect();

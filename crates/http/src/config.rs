@@ -78,6 +78,8 @@ impl DerefMut for HttpConfig {
 pub struct Sockets {
     /// The addresses of each listener, and whether it has TLS. The first that the system has counts.
     pub(crate) listeners: Vec<(Vec<SocketAddr>, bool)>,
+    /// The listener for another protocol.
+    pub(crate) other: Option<OtherListener>,
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) users: Option<Arc<Users>>,
     pub(crate) gate: Option<Gate>,
@@ -88,7 +90,24 @@ pub struct Sockets {
     pub(crate) audit: AuditLog,
 }
 
+#[derive(Debug, Clone)]
+pub(crate) struct OtherListener {
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// The property that sets it.
+    pub(crate) key: &'static str,
+    /// Whether the server starts without it if its port is in use.
+    pub(crate) is_optional: bool,
+}
+
 impl Sockets {
+    /// Adds a listener whose connections go to [`Handler::connect`](crate::Handler::connect). It has TLS if any other
+    /// listener has. `key` is its property.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_other_protocol(self, key: &'static str, addresses: Vec<SocketAddr>, is_optional: bool) -> Self {
+        Self { other: Some(OtherListener { addresses, key, is_optional }), ..self }
+    }
+
     /// Lets requests for these paths pass without a login.
     #[must_use]
     pub fn with_open_paths(mut self, paths: &[&str]) -> Self {
@@ -167,6 +186,7 @@ impl From<Vec<SocketAddr>> for Sockets {
     fn from(addresses: Vec<SocketAddr>) -> Self {
         Self {
             listeners: vec![(addresses, false)],
+            other: None,
             tls: None,
             users: None,
             audit: AuditLog::default(),
@@ -354,6 +374,7 @@ impl HttpConfig {
         };
         Ok(Sockets {
             listeners,
+            other: None,
             tls,
             users: self.authentication.users()?.map(Arc::new),
             audit: self.audit.clone(),

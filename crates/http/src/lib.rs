@@ -30,6 +30,7 @@ mod config;
 #[cfg(test)]
 #[path = "../../../fuzz/src/edited.rs"]
 mod edited;
+mod failed_login;
 mod hosts;
 mod idle;
 mod listener;
@@ -41,6 +42,7 @@ mod memory;
 mod metrics;
 mod on_demand;
 mod page;
+mod peer;
 mod places;
 mod properties;
 mod reply;
@@ -87,6 +89,8 @@ pub use ottla_security::http::{
 pub use ottla_security::http::{FullResponse, retry_after};
 pub use ottla_security::ssl::SslConfig;
 pub use page::is_from_a_page;
+#[doc(hidden)]
+pub use peer::{Identity, Peer, Rejection};
 pub use reply::{Reply, ReplyBody, json, redirect, reply, stream, text};
 pub use server::{Handler, HttpServer};
 pub use url::{Query, segments};

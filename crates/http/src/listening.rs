@@ -16,7 +16,7 @@ use ottla_security::Secret;
 use crate::admission::{Gate, Users};
 use crate::budget::Budget;
 use crate::caller::OWN_USER;
-use crate::config::Sockets;
+use crate::config::{OtherListener, Sockets};
 use crate::hosts::Hosts;
 use crate::tls::Tls;
 
@@ -39,6 +39,8 @@ pub(crate) struct Addresses {
     pub(crate) first: SocketAddr,
     /// Those of all listeners for others.
     pub(crate) bound: Vec<Bound>,
+    /// That of the listener for another protocol.
+    pub(crate) other: Option<SocketAddr>,
     /// For clients in this process, with user and password.
     pub(crate) own_url: Secret,
 }
@@ -70,6 +72,7 @@ pub(crate) struct Socket {
     /// Who may send requests.
     pub(crate) users: Option<Arc<Users>>,
     pub(crate) gate: Option<Gate>,
+    pub(crate) is_http: bool,
     listener: TcpListener,
     /// A connection that [`Listening::connected`] has seen.
     first: Option<(TcpStream, SocketAddr)>,
@@ -81,13 +84,26 @@ impl Listening {
     /// # Errors
     /// When an address cannot be bound.
     pub async fn bind(listen: impl Into<Sockets>) -> io::Result<Self> {
-        let Sockets { listeners, tls, users, gate, has_own, hosts, budget, audit } = listen.into();
+        let Sockets { listeners, other, tls, users, gate, has_own, hosts, budget, audit } = listen.into();
         let mut sockets = Vec::new();
         for (addresses, is_secure) in &listeners {
             sockets.push(Socket { gate: gate.clone(), ..Socket::bind(addresses, *is_secure, users.clone()).await? });
         }
         let bound: Vec<Bound> = sockets.iter().map(|socket| socket.bound).collect();
         let first = *bound.first().ok_or(io::ErrorKind::AddrNotAvailable)?;
+        if let Some(OtherListener { addresses, key, is_optional }) = other {
+            match Socket::bind(&addresses, tls.is_some(), users).await {
+                Ok(socket) => sockets.push(Socket { gate, is_http: false, ..socket }),
+                Err(error) if is_optional && error.kind() == io::ErrorKind::AddrInUse => {
+                    tracing::warn!(
+                        "{key} disabled: its port is already in use; choose another with --set {key}=127.0.0.1:PORT"
+                    );
+                }
+                // The kind would make a node start without the whole server.
+                Err(error) => return Err(io::Error::other(format!("{key}: {error}"))),
+            }
+        }
+        let other = sockets.iter().find(|socket| !socket.is_http).map(|socket| socket.bound.address);
         let mut own_url = first.to_string();
         if has_own {
             let password = format!("{:032x}", u128::from_be_bytes(random::bytes16()));
@@ -96,7 +112,7 @@ impl Listening {
             own_url = format!("http://{OWN_USER}:{password}@{}", socket.bound.address);
             sockets.push(socket);
         }
-        let addresses = Addresses { first: first.address, bound, own_url: own_url.into() };
+        let addresses = Addresses { first: first.address, bound, other, own_url: own_url.into() };
         let reloading = tls.clone().map(|tls| task::spawn("http certificate", tls.follow_files()).abort_on_drop());
         Ok(Self { addresses, sockets, tls, reloading, hosts, budget, audit })
     }
@@ -150,6 +166,7 @@ impl Socket {
             bound: Bound { is_secure, address: listener.local_addr()? },
             users,
             gate: None,
+            is_http: true,
             listener,
             first: None,
         })

@@ -1,6 +1,7 @@
 //! [`OnDemand`]: bound listeners whose server starts with its first use. Until then it costs a socket and a task.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use ottla_env::backoff::Backoff;
@@ -38,6 +39,7 @@ pub trait Service: Sized + Send + 'static {
 pub struct OnDemand {
     name: &'static str,
     bound: Vec<Bound>,
+    other: Option<SocketAddr>,
     own_url: Secret,
     stop: oneshot::Sender<()>,
     running: JoinHandle<()>,
@@ -57,16 +59,23 @@ impl OnDemand {
         let sockets = listen.with_open_paths(S::OPEN_PATHS);
         let listening = Listening::bind(sockets.clone()).await?;
         let (bound, (stop, stopped)) = (listening.bound().to_vec(), oneshot::channel());
-        let own_url = listening.addresses.own_url.clone();
+        let (own_url, other) = (listening.addresses.own_url.clone(), listening.addresses.other);
         let sockets = sockets.bound_to(&bound);
         let running = task::spawn("http on demand", run::<S>(listening, sockets, config, wanted, stopped));
-        Ok(Self { name: S::NAME, bound, own_url, stop, running })
+        Ok(Self { name: S::NAME, bound, other, own_url, stop, running })
     }
 
     /// The addresses of the listeners.
     #[must_use]
     pub fn bound(&self) -> &[Bound] {
         &self.bound
+    }
+
+    /// The address of the listener for another protocol.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn other_address(&self) -> Option<SocketAddr> {
+        self.other
     }
 
     /// The URL for clients in this process, as [`HttpServer::own_url`](crate::HttpServer::own_url).

@@ -5,7 +5,6 @@ use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZero;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,7 +14,6 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Method, Request, StatusCode, header};
 use ottla_audit::{AuditLog, Outcome};
-use ottla_env::log_limit::LogLimit;
 use ottla_env::net::TcpStream;
 use ottla_env::share::Share;
 use ottla_env::task::{self, AbortOnDrop, Runtime, Thread};
@@ -33,12 +31,14 @@ use crate::body::BODIES;
 use crate::budget::{Budget, Measured};
 use crate::caller::{Caller, LocalAddress, User};
 use crate::config::Sockets;
+use crate::failed_login::login_failed;
 use crate::hosts::Hosts;
 use crate::idle::Sending;
 use crate::listening::{Addresses, Bound, Listening, Socket, urls};
 use crate::logins::Verified;
 use crate::metrics::write_metrics;
 use crate::page::is_from_a_page;
+use crate::peer::Peer;
 use crate::places::Place;
 use crate::reply::{Reply, reply, text};
 use crate::tls::Tls;
@@ -48,8 +48,6 @@ const HEALTH: [&str; 5] = ["/livez", "/readyz", "/readyz/caught-up", "/healthz",
 /// The health and the metrics of a handler with a name.
 const HEALTHZ: &str = "/healthz";
 const METRICS: &str = "/metrics";
-/// How long a client waits after a wrong password, as with Kafka's `connection.failed.authentication.delay.ms`.
-const FAILED_LOGIN_DELAY: Duration = Duration::from_millis(100);
 /// The user in the audit log for requests that a node sends to its own servers.
 const PROCESS: &str = "(node)";
 /// Most bytes of a request's head.
@@ -68,6 +66,12 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Responds to a request.
     fn handle(&self, peer: IpAddr, request: Request<Incoming>) -> impl Future<Output = Reply> + Send;
+
+    /// Serves a connection to the listener for another protocol.
+    #[doc(hidden)]
+    fn connect(&self, _peer: Peer) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
 
     /// Responds to a browser that asks whether a web page may send a request. Browsers ask without a login.
     fn preflight(&self, _request: &Request<Incoming>) -> Option<Reply> {
@@ -156,7 +160,7 @@ impl<H: Handler> Shared<H> {
             Ok(admitted) => Ok(admitted),
             Err(Refused { reply, failure }) => {
                 if let Some(failure) = failure {
-                    self.login_failed(peer, failure).await;
+                    login_failed(&self.budget, self.auditor(peer, None), failure).await;
                 }
                 Err(reply)
             }
@@ -197,17 +201,6 @@ impl<H: Handler> Shared<H> {
         if let Some(token) = token {
             extensions.insert(token);
         }
-    }
-
-    /// Counts invalid credentials, and makes the next guess wait.
-    async fn login_failed(&self, peer: IpAddr, Failure { mechanism, user, cause }: Failure) {
-        static LINES: LogLimit = LogLimit::new();
-        self.budget.failed_logins.fetch_add(1, Ordering::Relaxed);
-        if let Some(suppressed) = LINES.allow("login") {
-            tracing::warn!(event = "http_login_failed", %peer, mechanism, user, cause, suppressed, "an HTTP client failed to authenticate");
-        }
-        self.auditor(peer, user).login(mechanism, Outcome::Denied);
-        time::sleep(FAILED_LOGIN_DELAY).await;
     }
 }
 
@@ -306,6 +299,13 @@ impl HttpServer {
         &self.addresses.bound
     }
 
+    /// The address of the listener for another protocol.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn other_address(&self) -> Option<SocketAddr> {
+        self.addresses.other
+    }
+
     /// The URL for clients in this process. It may have a password ([`Sockets::with_own_clients`]).
     #[must_use]
     pub fn own_url(&self) -> &str {
@@ -354,13 +354,42 @@ async fn accept<H: Handler>(mut socket: Socket, tls: Option<Arc<Tls>>, shared: A
         match socket.next().await {
             Ok((stream, peer)) => {
                 let place = shared.budget.places.wait_for_place(peer.ip()).await;
-                task::spawn("http connection", connection(stream, peer, tls.clone(), Arc::clone(&shared), place));
+                let (tls, shared) = (tls.clone(), Arc::clone(&shared));
+                match socket.is_http {
+                    true => task::spawn("http connection", connection(stream, peer, tls, shared, place)),
+                    false => task::spawn("connection", other_connection(stream, peer, tls, shared, place)),
+                };
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot accept an HTTP connection");
                 time::sleep(ACCEPT_PAUSE).await;
             }
         }
+    }
+}
+
+async fn other_connection<H: Handler>(
+    stream: TcpStream,
+    peer: SocketAddr,
+    tls: Option<Arc<Tls>>,
+    shared: Arc<Shared<H>>,
+    place: Place,
+) {
+    let (used, Ok(local)) = (Arc::clone(place.used()), stream.local_addr()) else { return };
+    let peer = Peer {
+        transport: stream.into(),
+        local: local.ip().to_canonical(),
+        tls,
+        users: shared.users.clone(),
+        gate: shared.gate.clone(),
+        budget: Arc::clone(&shared.budget),
+        auditor: shared.auditor(peer.ip().to_canonical(), None),
+        place,
+    };
+    tokio::select! {
+        biased;
+        () = shared.handler.connect(peer) => {}
+        () = used.idle() => {}
     }
 }
 
@@ -377,11 +406,7 @@ async fn connection<H: Handler>(
         let (address, local) = (peer.ip().to_canonical(), LocalAddress(stream.local_addr()?.ip().to_canonical()));
         let (transport, name) = match tls {
             Some(tls) => {
-                let rejected = |error: &io::Error| {
-                    if error.kind() == io::ErrorKind::InvalidData {
-                        shared.auditor(address, None).login("TLS", Outcome::Denied);
-                    }
-                };
+                let rejected = |error: &io::Error| shared.auditor(address, None).tls_failed(error);
                 let transport = tls.accept(stream).await.inspect_err(rejected)?;
                 // A server with logins knows its users by them.
                 let name = if shared.users.is_none() { tls.user(&transport).inspect_err(rejected)? } else { None };
@@ -438,7 +463,7 @@ async fn serve<H: Handler>(
                     let reply = BODIES.scope(shared.budget.bodies.clone(), handled).await;
                     // The console passes logins on to a Kafka listener.
                     if has_login && reply.status() == StatusCode::UNAUTHORIZED {
-                        shared.login_failed(peer, Failure::of_password(None)).await;
+                        login_failed(&shared.budget, shared.auditor(peer, None), Failure::of_password(None)).await;
                     }
                     reply
                 }

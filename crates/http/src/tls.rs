@@ -75,6 +75,17 @@ impl Tls {
     /// Does the handshake with a client.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Transport> {
         let config = Arc::clone(&self.current.lock());
+        Self::handshake(stream, config).await
+    }
+
+    /// The same for another protocol than HTTP.
+    pub(crate) async fn accept_protocol(&self, stream: TcpStream, protocol: &[u8]) -> io::Result<Transport> {
+        let mut config = TlsServerConfig::clone(&self.current.lock());
+        config.alpn_protocols = vec![protocol.to_vec()];
+        Self::handshake(stream, Arc::new(config)).await
+    }
+
+    async fn handshake(stream: TcpStream, config: Arc<TlsServerConfig>) -> io::Result<Transport> {
         let peer = stream.peer_addr();
         let accepted = time::timeout(PATIENCE, Transport::accept(stream, config)).await;
         accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).inspect_err(|cause| report(peer, cause))

@@ -142,7 +142,7 @@ pub(crate) fn is_default(config: &BrokerConfig, key: &str) -> bool {
 }
 
 /// The addresses to try. A wildcard is for IPv6 and IPv4, or for IPv4 alone.
-async fn addresses(address: &Address) -> io::Result<Vec<SocketAddr>> {
+pub(crate) async fn addresses(address: &Address) -> io::Result<Vec<SocketAddr>> {
     if address.is_wildcard() {
         let all = [IpAddr::V6(Ipv6Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
         return Ok(all.map(|ip| SocketAddr::new(ip, address.port)).to_vec());

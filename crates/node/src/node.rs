@@ -238,6 +238,7 @@ impl Node {
         }
         if let Some(server) = &sql {
             listening.push_str(&format!(", SQL {}", server.urls()));
+            listening.extend(server.other_address().map(|address| format!(", PostgreSQL {address}")));
         }
         if let Some(server) = &rest_proxy {
             listening.push_str(&format!(", REST proxy {}", server.urls()));

@@ -22,7 +22,7 @@ pub(crate) async fn start(
     schemas: Option<String>,
 ) -> anyhow::Result<Option<OnDemand>> {
     let listener = broker.config.ottla_rest_listener.as_ref();
-    let place = Place { key: "ottla.rest.listener", listener, needs_tokens: true, serves_console: false };
+    let place = Place { key: "ottla.rest.listener", listener, needs_tokens: true, serves_console: false, other: None };
     let of_proxy = Arc::clone(users);
     let config = move |broker: &Arc<Broker>, http: &HttpConfig| config(broker, http, &of_proxy, schemas.as_deref());
     on_demand::start::<RestProxy>(broker, budgets, users, place, config, std::future::pending()).await

@@ -8,15 +8,17 @@ use ottla_env::{process, supervisor};
 use ottla_http::{HttpConfig, OnDemand};
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataLoader, MetadataPublisher};
-use ottla_sql::server::{SqlConfig, SqlServer, StateMax};
+use ottla_sql::server::{POSTGRES_LISTENER, SqlConfig, SqlServer, StateMax};
 use tokio::sync::Notify;
 
 use crate::budgets::Budgets;
+use crate::http_config::is_default;
 use crate::on_demand::{self, Place};
 use crate::rights::rights;
 use crate::schema_registry;
 use crate::users::ClusterUsers;
 
+const KEY: &str = "ottla.sql.listener";
 /// Replicas of the command topic. A smaller cluster has fewer.
 const REPLICAS: i16 = 3;
 /// The part of the file system that the state of queries may take.
@@ -44,7 +46,11 @@ pub(crate) async fn start(
         return Ok(None);
     }
     let serves_console = broker.config.ottla_http_listener.is_some();
-    let place = Place { key: "ottla.sql.listener", listener, needs_tokens: false, serves_console };
+    // An operator who has placed the SQL server does not expect another port.
+    let is_wanted = !is_default(&broker.config, POSTGRES_LISTENER) || is_default(&broker.config, KEY);
+    let other = broker.config.ottla_sql_postgres_listener.as_ref().filter(|_| is_wanted);
+    let other = other.map(|other| (POSTGRES_LISTENER, other));
+    let place = Place { key: KEY, listener, needs_tokens: false, serves_console, other };
     let config =
         move |broker: &Arc<Broker>, http: &HttpConfig| config(broker, http, schemas.as_deref(), connect.as_deref());
     on_demand::start::<SqlServer>(

@@ -95,6 +95,25 @@ impl SqlType {
         }
     }
 
+    /// Its name in `pg_type`. An array has that of its elements.
+    pub(crate) fn name_in_postgres(&self) -> &'static str {
+        match self {
+            Self::Boolean => "bool",
+            Self::Integer => "int4",
+            Self::Bigint => "int8",
+            Self::Double => "float8",
+            Self::Decimal { .. } | Self::Numeric => "numeric",
+            Self::String => "text",
+            Self::Bytes => "bytea",
+            Self::Time => "time",
+            Self::Date => "date",
+            Self::Timestamp | Self::TimestampMicros => "timestamp",
+            Self::TimestampTz => "timestamptz",
+            Self::Array(element) => element.name_in_postgres(),
+            Self::Map(..) | Self::Struct(_) => "json",
+        }
+    }
+
     /// Whether it is a number.
     #[must_use]
     pub fn is_number(&self) -> bool {
@@ -136,6 +155,18 @@ impl SqlType {
             Self::Numeric => Self::Decimal { precision: 38, scale: 12 },
             other => other.clone(),
         })
+    }
+
+    /// The same type with other names for the fields of its structs.
+    pub(crate) fn with_field_names(&self, rename: fn(&str) -> String) -> Self {
+        match self {
+            Self::Array(element) => Self::array(element.with_field_names(rename)),
+            Self::Map(key, value) => Self::map(key.with_field_names(rename), value.with_field_names(rename)),
+            Self::Struct(fields) => Self::structure(
+                fields.iter().map(|field| (rename(&field.name), field.sql_type.with_field_names(rename))),
+            ),
+            plain => plain.clone(),
+        }
     }
 
     /// Replaces the types without parts, also within arrays, maps and structs.

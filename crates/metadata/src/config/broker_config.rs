@@ -139,6 +139,7 @@ broker_config! {
     ottla_http_listener: Option<HttpListener> = http_listener("ottla.http.listener"),
     ottla_schema_registry_listener: Option<HttpListener> = http_listener("ottla.schema.registry.listener"),
     ottla_sql_listener: Option<HttpListener> = http_listener("ottla.sql.listener"),
+    ottla_sql_postgres_listener: Option<HttpListener> = http_listener("ottla.sql.postgres.listener"),
     ottla_sql_state_dir: Option<String> = text("ottla.sql.state.dir"),
     ottla_sql_state_max_bytes: Option<i64> = maybe_number("ottla.sql.state.max.bytes"),
     ottla_sql_state_memory_max_bytes: u64 = number_or("ottla.sql.state.memory.max.bytes", SERVICE_MEMORY_BYTES),

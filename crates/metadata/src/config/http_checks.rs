@@ -33,6 +33,20 @@ pub(crate) fn check(reader: &mut Reader<'_>, listeners: &[Listener]) {
             None => {}
         }
     }
+    check_postgres(reader);
+}
+
+fn check_postgres(reader: &mut Reader<'_>) {
+    const KEY: &str = "ottla.sql.postgres.listener";
+    let Some(text) = reader.text(KEY).filter(|text| !text.trim().is_empty() && !reader.settings.is_default(KEY)) else {
+        return;
+    };
+    let at = reader.at(KEY);
+    if text.contains("://") || reader.http_listener(KEY).is_none() {
+        reader.problem(format!("{at}: expected HOST:PORT, such as 127.0.0.1:5488"));
+    } else if reader.http_listener("ottla.sql.listener").is_none() {
+        reader.problem(format!("{at} requires ottla.sql.listener"));
+    }
 }
 
 /// Refuses users whom nobody knows. Without a file, they are those of a Kafka listener with SASL, who have no roles.

@@ -49,6 +49,7 @@ const FIRST_RUN: &[(&str, &str)] = &[
     ("ottla.http.listener", "127.0.0.1:8080"),
     ("ottla.schema.registry.listener", "127.0.0.1:8081"),
     ("ottla.sql.listener", "127.0.0.1:8088"),
+    ("ottla.sql.postgres.listener", "127.0.0.1:5488"),
     ("ottla.rest.listener", "127.0.0.1:8082"),
 ];
 

@@ -87,6 +87,7 @@ fn obstacle(node: &BrokerConfig) -> Option<&'static str> {
         &node.ottla_schema_registry_listener,
         &node.ottla_rest_listener,
         &node.ottla_sql_listener,
+        &node.ottla_sql_postgres_listener,
     ];
     let http = || http.into_iter().flatten();
     let has_logins = node.settings.iter().any(|(name, _)| name.ends_with(".listener.authentication.method"));

@@ -56,7 +56,7 @@ impl Trial {
         }
         let dir = std::env::temp_dir().join(format!("ottla-try-{}", formatting::random_id()));
         let first = port.unwrap_or(FIRST_PORT);
-        let count = real.listeners.len() + HTTP_SERVERS.len() + 1;
+        let count = real.listeners.len() + HTTP_SERVERS.len() + 2;
         let free = Runtime::new(1)?.block_on(free_ports::in_a_row(first, count as u16));
         let properties = isolated(real, &dir, free.with_context(|| format!("no free ports at or above {first}"))?);
         let mut settings = Settings::clone(&real.settings);
@@ -126,6 +126,9 @@ fn isolated(real: &BrokerConfig, dir: &Path, port: u16) -> Vec<(&'static str, St
             let scheme = if setting.value.trim().starts_with("https") { "https" } else { "http" };
             properties.push((name, format!("{scheme}://{}", address())));
         }
+    }
+    if real.ottla_sql_postgres_listener.is_some() && real.ottla_sql_listener.is_some() {
+        properties.push(("ottla.sql.postgres.listener", address()));
     }
     properties
 }

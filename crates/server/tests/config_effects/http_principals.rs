@@ -107,7 +107,7 @@ pub(crate) fn with_alice<F: Future<Output = ()>>(scenario: impl FnOnce(Node, [So
     let mut properties = [&PLAIN[..], &AUTHORIZER].concat();
     properties.extend(SERVERS.map(|(_, listener)| (listener, "127.0.0.1:0")));
     properties.extend(methods.iter().map(|method| (method.as_str(), "BASIC")));
-    properties.push(("ottla.http.listener", "127.0.0.1:0"));
+    properties.extend(["ottla.http.listener", "ottla.sql.postgres.listener"].map(|listener| (listener, "127.0.0.1:0")));
     with_node(&secured(SASL, &properties), |node| async move {
         eventually("the node is ready", async || address_of(&node, "REST proxy").is_some()).await;
         let servers = SERVERS.map(|(server, _)| address_of(&node, server).unwrap());
@@ -233,6 +233,8 @@ fn statements_need_the_permissions_of_their_user() {
         let refused = alice.sql("INSERT INTO o VALUES ('milk');").await;
         let message = "Permission Write is missing for these topics: orders";
         assert_eq!((refused.status, &refused.json()["message"]), (403, &json!(message)), "{refused:?}");
+        let views = "CREATE VIEW teas AS SELECT * FROM orders; CREATE VIEW rates AS SELECT 1 AS rate;";
+        assert_eq!(admin.sql(views).await.status, 200);
         assert_eq!(admin.sql("CREATE TYPE address AS STRING;").await.status, 200);
         assert_eq!(alice.sql("CREATE TYPE address AS INT;").await.status, 400);
         let created = "CREATE TYPE amount AS INT; CREATE TYPE IF NOT EXISTS address AS INT; SHOW TYPES;";
@@ -241,6 +243,9 @@ fn statements_need_the_permissions_of_their_user() {
         for statement in [
             &*source("q", "payments"),
             "DROP TYPE address;",
+            "DROP VIEW teas;",
+            "CREATE OR REPLACE VIEW teas AS SELECT 1;",
+            "CREATE OR REPLACE VIEW rates AS SELECT 99 AS rate;",
             "CREATE TYPE text AS INT;",
             "CREATE TYPE numeric AS INT;",
             "CREATE STREAM own AS SELECT * FROM o;",

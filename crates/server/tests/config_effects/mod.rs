@@ -23,6 +23,7 @@ mod key_index;
 mod metric_names;
 mod moves;
 mod nodes;
+mod postgres;
 mod quorum;
 mod quotas;
 mod records;

@@ -2,6 +2,7 @@
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, reason = "each scenario uses a part of it")]
 
 pub mod http;
+pub mod postgres;
 pub mod service;
 
 use std::future::Future;

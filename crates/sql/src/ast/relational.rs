@@ -208,6 +208,20 @@ impl From<Body> for Query {
     }
 }
 
+impl Query {
+    /// The name of its first column, if its text shows that.
+    pub(crate) fn first_name(&self) -> Option<String> {
+        let Body::Select(select) = &self.body else { return None };
+        match select.items.first()? {
+            SelectItem::Single { alias: Some(name), .. } => Some(name.clone()),
+            SelectItem::Single { expression, .. } if let Expression::Column { name, .. } = expression.uncast() => {
+                Some(name.clone())
+            }
+            _ => None,
+        }
+    }
+}
+
 type Change<'c> = &'c mut dyn FnMut(&Expression) -> Expression;
 
 fn map_order(keys: &[(Expression, SortOrder)], change: Change<'_>) -> Vec<(Expression, SortOrder)> {

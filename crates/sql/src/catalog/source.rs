@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use super::schema::{Column, Schema, quoted};
+use super::schema::{Column, Schema, is_window_bound, quoted};
 use crate::ast::SourceKind;
 use crate::formats::{Format, Wrapping};
 
@@ -139,6 +139,11 @@ impl Source {
     /// statement names them.
     pub(crate) fn in_standard_sql(&self) -> Self {
         Self { schema: self.schema.in_standard_sql(), ..self.clone() }
+    }
+
+    /// Orders the columns of `*`. As in ksqlDB, the key comes first, and the bounds of a window follow it.
+    pub(crate) fn column_rank(&self, name: &str) -> (bool, bool) {
+        (!self.schema.is_key(name), !self.is_windowed() || !is_window_bound(name))
     }
 
     /// Whether it is a materialized view.

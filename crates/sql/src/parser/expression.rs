@@ -123,15 +123,24 @@ impl Parser<'_> {
                 greatest = Level::Concatenate;
                 continue;
             }
+            if fits(Level::Concatenate) && self.is_standard && self.is(0, "&") {
+                self.advance();
+                left = call("BITAND", [left, self.nested(|parser| parser.operation(Level::Add))?]);
+                greatest = Level::Concatenate;
+                continue;
+            }
             if fits(Level::Concatenate) && self.is_json_operator() {
                 left = self.json_path(left, |parser| parser.operation(Level::Add))?;
                 greatest = Level::Concatenate;
                 continue;
             }
-            let next = OPERATORS.into_iter().find(|(text, _, level)| fits(*level) && self.is(0, text));
-            let Some((_, operator, level)) = next else { break };
+            let Some((_, operator, own)) = OPERATORS.into_iter().find(|(text, ..)| self.is(0, text)) else { break };
+            let level = if self.is_wrapped_operator() { Level::Concatenate } else { own };
+            if !fits(level) {
+                break;
+            }
             self.advance();
-            if level == Level::Predicate && self.is_quantifier() {
+            if own == Level::Predicate && self.is_quantifier() {
                 (left, greatest) = (self.quantified(left, operator)?, Level::And);
                 continue;
             }
@@ -223,7 +232,7 @@ impl Parser<'_> {
     }
 
     /// An expression with its signs. The minus of a number belongs to the number.
-    fn signed(&mut self) -> Result<Expression> {
+    pub(super) fn signed(&mut self) -> Result<Expression> {
         let is_minus = self.is(0, "-");
         let is_separate = self.is_standard && (self.peek(1).kind == Kind::Float || self.is(2, "::"));
         if (is_minus && (!self.is_number() || is_separate)) || self.is(0, "+") {
@@ -231,17 +240,19 @@ impl Parser<'_> {
             let value = Box::new(self.nested(Self::signed)?);
             return Ok(Expression::Sign { is_minus, value });
         }
-        let start = self.position;
+        let start = (self.position, self.size());
         let base = self.primary()?;
         self.suffixes(base, start)
     }
 
-    /// The subscripts, fields and casts after an operand that begins at `start`.
-    fn suffixes(&mut self, mut base: Expression, start: usize) -> Result<Expression> {
+    /// The subscripts, fields and casts after an operand that begins at this position and size.
+    fn suffixes(&mut self, mut base: Expression, (start, size): (usize, usize)) -> Result<Expression> {
         let depth = self.depth;
         loop {
             self.deeper(1)?;
-            if self.is(0, "[") {
+            if self.is_standard && self.is(0, "COLLATE") && self.peek(1).kind != Kind::Symbol && !self.is(1, "FROM") {
+                self.collation()?;
+            } else if self.is(0, "[") {
                 self.advance();
                 let index = Box::new(self.value_expression()?);
                 self.want("]")?;
@@ -251,7 +262,7 @@ impl Parser<'_> {
                 base = Expression::Field(Box::new(base), self.name()?);
             } else if self.is(0, "::") {
                 self.advance();
-                base = self.cast_of(base)?;
+                base = self.cast_of(base, size)?;
                 base = if self.is_standard { base } else { base.with_double_colon() };
             } else if self.is_standard && self.take_all(&["AT", "TIME", "ZONE"]) {
                 base = call("TIMEZONE", [self.primary()?, base]);
@@ -271,8 +282,14 @@ impl Parser<'_> {
         if let Some(value) = self.literal_if()? {
             return Ok(Expression::Literal(value));
         }
+        if self.current().kind == Kind::Parameter {
+            return self.parameter();
+        }
         if self.encloses_query(0) {
             return self.subquery(Usage::Scalar);
+        }
+        if self.is(0, "ARRAY") && self.encloses_query(1) {
+            return self.array_of_query();
         }
         if self.is(0, "EXISTS") && self.encloses_query(1) {
             self.advance();
@@ -353,7 +370,8 @@ impl Parser<'_> {
 
     fn case(&mut self) -> Result<Expression> {
         self.want("CASE")?;
-        let operand = if self.is(0, "WHEN") { None } else { Some(Box::new(self.value_expression()?)) };
+        let read = if self.is_standard { Self::expression } else { Self::value_expression };
+        let operand = if self.is(0, "WHEN") { None } else { Some(Box::new(read(self)?)) };
         self.want("WHEN")?;
         let mut branches = Vec::new();
         loop {
@@ -372,14 +390,16 @@ impl Parser<'_> {
     fn cast(&mut self) -> Result<Expression> {
         self.want("CAST")?;
         self.want("(")?;
-        let value = self.expression()?;
+        let (depth, size, value) = (self.depth, self.size(), self.expression()?);
         self.want("AS")?;
-        let cast = self.cast_of(value)?;
+        let cast = self.cast_of(value, size)?;
+        self.depth = depth;
         self.want(")").map(|()| cast)
     }
 
     /// A column or a call.
     fn named(&mut self) -> Result<Expression> {
+        self.skip_schema()?;
         if let Some(name) = ["LEFT", "RIGHT"].into_iter().find(|name| self.is(0, name) && self.is(1, "(")) {
             self.advance();
             return self.call(name.to_owned());
@@ -396,12 +416,15 @@ impl Parser<'_> {
         } else {
             self.name()?
         };
+        if let Some(call) = self.system_call(&name)? {
+            return Ok(call);
+        }
         if self.is(0, "(") {
             return self.call(name);
         }
         if self.is_source_period(0) {
             self.take_source_period(&name);
-            return Ok(Expression::Column { source: Some(name), name: self.name()? });
+            return Ok(Expression::Column { source: Some(name), name: self.label()? });
         }
         Ok(Expression::Column { source: None, name })
     }
@@ -481,6 +504,15 @@ impl Parser<'_> {
     /// A name: in upper case, unless it is in quotes.
     pub(super) fn name(&mut self) -> Result<String> {
         self.written_name().map(|written| in_its_case(&written))
+    }
+
+    /// A name after `AS` or a period, where PostgreSQL also accepts keywords.
+    pub(super) fn label(&mut self) -> Result<String> {
+        if self.postgres.is_none() || self.current().kind != Kind::Word {
+            return self.name();
+        }
+        let token = self.advance();
+        Ok(self.text_of(token).to_uppercase())
     }
 
     /// A name as it is written, with its quotes.

@@ -11,7 +11,7 @@ pub(super) enum Kind {
     DigitWord,
     /// A name in backticks or double quotes.
     QuotedName,
-    /// A string in single quotes.
+    /// A string in single quotes. After `E`, it can have escapes with a backslash.
     Text,
     /// `12`.
     Integer,
@@ -21,6 +21,8 @@ pub(super) enum Kind {
     Float,
     /// `${name}`.
     Variable,
+    /// `$1`.
+    Parameter,
     /// An operator or a punctuation mark.
     Symbol,
     /// The end of the text.
@@ -36,8 +38,9 @@ pub(super) struct Token {
 }
 
 /// Symbols of several characters, the longer ones first.
-const LONG_SYMBOLS: [&str; 13] = ["!~*", "!~", "~*", "::", "<>", "!=", "<=", ">=", "||", ":=", "->", "=>", "${"];
-const SYMBOLS: &str = "=<>+-*/%~()[],;.";
+const LONG_SYMBOLS: [&str; 17] =
+    ["!~~*", "!~~", "~~*", "~~", "!~*", "!~", "~*", "::", "<>", "!=", "<=", ">=", "||", ":=", "->", "=>", "${"];
+const SYMBOLS: &str = "=<>+-*/%&~()[],;.";
 
 /// Splits a text. The last token is [`Kind::End`].
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>, ParseError> {
@@ -52,6 +55,8 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>, ParseError> {
         };
         let (kind, length) = match first {
             '\'' => (Kind::Text, quoted(rest, first)),
+            'E' | 'e' if rest[1..].starts_with('\'') => (Kind::Text, escaped(rest)),
+            '$' if let digits @ 1.. = run(&rest[1..], |c| c.is_ascii_digit()) => (Kind::Parameter, 1 + digits),
             '`' | '"' => (Kind::QuotedName, quoted(rest, first)),
             '0'..='9' | '.' => number(rest),
             _ if is_word_start(first) => (Kind::Word, word(rest)),
@@ -59,7 +64,7 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>, ParseError> {
         };
         if length == 0 {
             let cause = match first {
-                '\'' => Cause::Unclosed("the quote '"),
+                '\'' | 'E' | 'e' => Cause::Unclosed("the quote '"),
                 '`' => Cause::Unclosed("the quote `"),
                 '"' => Cause::Unclosed("the quote \""),
                 '$' => Cause::Invalid("a variable must be written as ${name}".to_owned()),
@@ -126,6 +131,20 @@ fn quoted(text: &str, quote: char) -> usize {
             return end;
         }
         end += 1;
+    }
+    0
+}
+
+/// The length of `E'…'`; 0 if it has no end.
+fn escaped(text: &str) -> usize {
+    let (bytes, mut end) = (text.as_bytes(), 2);
+    while let Some(rest) = bytes.get(end..) {
+        end += match rest {
+            [] => break,
+            [b'\\', ..] | [b'\'', b'\'', ..] => 2,
+            [b'\'', ..] => return end + 1,
+            _ => 1,
+        };
     }
     0
 }

@@ -59,6 +59,36 @@ pub(super) fn unquoted(text: &str) -> String {
     inner.as_str().replace(&format!("{quote}{quote}"), &quote.to_string())
 }
 
+/// The value of `E'…'`. `None` if an escape is invalid.
+pub(super) fn unescaped(text: &str) -> Option<String> {
+    let (mut rest, mut bytes) = (text.get(2..text.len() - 1)?, Vec::new());
+    while let Some(at) = rest.find(['\\', '\'']) {
+        bytes.extend(rest[..at].bytes());
+        let mut after = rest[at + 1..].chars();
+        let (first, tail) = (after.next()?, after.as_str());
+        let digits = |text: &str, radix, most| {
+            text.bytes().take(most).take_while(|byte| char::from(*byte).is_digit(radix)).count()
+        };
+        let (digits, radix, count) = match first {
+            '0'..='7' => (&rest[at + 1..], 8, digits(&rest[at + 1..], 8, 3)),
+            'x' => (tail, 16, digits(tail, 16, 2)),
+            'u' => (tail, 16, 4),
+            'U' => (tail, 16, 8),
+            _ => (tail, 16, 0),
+        };
+        let number = || u32::from_str_radix(digits.get(..count)?, radix).ok();
+        match first {
+            'u' | 'U' => bytes.extend(char::from_u32(number()?)?.to_string().bytes()),
+            _ if count > 0 => bytes.push(number()? as u8),
+            _ if let Some(index) = "btnfr".find(first) => bytes.push([8, 9, 10, 12, 13][index]),
+            _ => bytes.extend(first.to_string().bytes()),
+        }
+        rest = &digits[count..];
+    }
+    bytes.extend(rest.bytes());
+    String::from_utf8(bytes).ok()
+}
+
 impl Parser<'_> {
     /// Whether a number comes next, with a minus or without.
     pub(super) fn is_number(&self) -> bool {

@@ -14,6 +14,7 @@ mod lexer;
 mod literal;
 mod name_hints;
 mod paths;
+mod postgres;
 mod query;
 mod relational;
 mod source;
@@ -30,6 +31,10 @@ use std::collections::BTreeMap;
 
 pub use error::{Cause, ParseError};
 pub(crate) use name_hints::unknown_column_hint;
+pub(crate) use postgres::{
+    Command, CopyFormat, CopyOptions, Dialect, Found, INFORMATION_SCHEMA, Modes, PG_CATALOG, PUBLIC, parameter_index,
+    parse_command, presented,
+};
 pub(crate) use types::hides_built_in_type;
 pub use words::{Name, is_reserved};
 
@@ -141,6 +146,8 @@ struct Parser<'a> {
     /// The tokens of the current standard query whose expressions have been copied, once for each copy.
     copied: usize,
     paths: paths::Paths,
+    /// Set in the session of a PostgreSQL client.
+    postgres: Option<postgres::Postgres<'a>>,
 }
 
 impl<'a> Parser<'a> {
@@ -164,6 +171,7 @@ impl<'a> Parser<'a> {
             has_type_length: false,
             copied: 0,
             paths: paths::Paths::default(),
+            postgres: None,
         })
     }
 

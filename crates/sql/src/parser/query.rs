@@ -112,11 +112,15 @@ impl Parser<'_> {
     pub(super) fn limit(&mut self) -> Result<Option<u64>> {
         if self.is(0, "FETCH") && (self.is(1, "FIRST") || self.is(1, "NEXT")) {
             self.skip(2);
-            let count = if self.is_number() { self.count("FETCH")? } else { 1 };
+            let count = if self.is(0, "ROW") || self.is(0, "ROWS") { Some(1) } else { self.limit_count("FETCH")? };
             let _ = self.take("ROWS") || self.take("ROW");
-            return self.want("ONLY").map(|()| Some(count));
+            return self.want("ONLY").map(|()| count);
         }
-        if self.take("LIMIT") && !self.take("ALL") { self.count("LIMIT").map(Some) } else { Ok(None) }
+        if self.take("LIMIT") && !self.take("ALL") { self.limit_count("LIMIT") } else { Ok(None) }
+    }
+
+    fn limit_count(&mut self, clause: &str) -> Result<Option<u64>> {
+        if self.is_standard { self.row_count(clause) } else { self.count(clause).map(Some) }
     }
 
     fn emit(&mut self) -> Result<Emit> {
@@ -129,6 +133,9 @@ impl Parser<'_> {
     pub(super) fn select_item(&mut self) -> Result<SelectItem> {
         if self.take("*") {
             return Ok(SelectItem::All { source: None });
+        }
+        if self.is(4, "*") {
+            self.skip_schema()?;
         }
         if self.is_source_period(1) && self.is(2, "*") {
             let source = self.name()?;
@@ -148,7 +155,8 @@ impl Parser<'_> {
         {
             return Err(self.invalid("write an interval like INTERVAL '2' MONTH, or put AS before this alias"));
         }
-        let alias = if self.take("AS") || self.is_alias(&[",", "FROM"]) { Some(self.name()?) } else { None };
+        let alias = if self.take("AS") || self.is_alias(&[",", "FROM"]) { Some(self.label()?) } else { None };
+        alias.iter().for_each(|alias| self.note_alias(alias));
         Ok(SelectItem::Single { expression, alias })
     }
 
@@ -158,7 +166,8 @@ impl Parser<'_> {
         let is_clause =
             CLAUSES.iter().any(|clause| clause.iter().enumerate().all(|(ahead, word)| self.is(ahead, word)))
                 || self.is_standard_clause();
-        let (token, is_offset) = (self.current(), self.is(0, "OFFSET") && self.peek(1).kind == Kind::Integer);
+        let (token, is_offset) =
+            (self.current(), self.is(0, "OFFSET") && matches!(self.peek(1).kind, Kind::Integer | Kind::Parameter));
         match token.kind {
             Kind::Word => !is_clause && !is_offset && !words::is_keyword(self.text_of(token)),
             Kind::DigitWord | Kind::QuotedName | Kind::Variable => true,
@@ -175,6 +184,9 @@ impl Parser<'_> {
 
     /// The name of a stream, a table or a topic. A name with periods or hyphens keeps its case, even without quotes.
     pub(super) fn source_or_topic(&mut self) -> Result<String> {
+        if let Some(name) = self.relation_name()? {
+            return Ok(name);
+        }
         let (first, text) = (self.current(), self.text);
         if first.kind == Kind::QuotedName && self.text_of(first).contains('.') {
             return self.name();

@@ -5,9 +5,13 @@
 use std::sync::Arc;
 
 use super::lexer::{Kind, Token};
-use super::{Parser, Result};
-use crate::ast::relational::{Alias, Body, CreateView, Query, Select, SetOperation, StandardQuery, Subquery, Usage};
+use super::standard::{binary, call};
+use super::{ParseError, Parser, Result};
+use crate::ast::relational::{
+    AggregateCall, Alias, Body, CreateView, Query, Select, SetOperation, StandardQuery, Subquery, Usage,
+};
 use crate::ast::{Expression, Operator, SelectItem, SortOrder, Statement};
+use crate::value::Value;
 
 /// What a subquery adds to the depth. It needs more of the stack than an expression.
 const DEPTH: usize = 25;
@@ -84,7 +88,7 @@ impl Parser<'_> {
         }))
     }
 
-    fn standard_query(&mut self) -> Result<StandardQuery> {
+    pub(super) fn standard_query(&mut self) -> Result<StandardQuery> {
         let start = self.current().start;
         (self.is_standard, self.has_type_length, self.copied) = (true, false, 0);
         let query = Arc::new(self.query()?);
@@ -141,29 +145,58 @@ impl Parser<'_> {
         Ok(Expression::Subquery(Box::new(Subquery { usage, query: Arc::new(self.parenthesized_query()?) })))
     }
 
+    /// `ARRAY(SELECT …)`, as an aggregation of that query.
+    pub(super) fn array_of_query(&mut self) -> Result<Expression> {
+        let (text, start) = (self.text, self.advance().start);
+        let refused = || {
+            ParseError::invalid(
+                text,
+                start,
+                "ARRAY(…) accepts only a plain SELECT of one column: use ARRAY_AGG".to_owned(),
+            )
+        };
+        let Expression::Subquery(mut subquery) = self.subquery(Usage::Scalar)? else { return Err(refused()) };
+        let Query { body: Body::Select(select), order_by, limit: None, offset: 0, .. } =
+            Arc::make_mut(&mut subquery.query)
+        else {
+            return Err(refused());
+        };
+        let is_plain = !select.is_distinct && select.distinct_on.is_empty() && select.group_by.is_empty();
+        let ([SelectItem::Single { expression, alias }], true) = (&mut select.items[..], is_plain) else {
+            return Err(refused());
+        };
+        let mut order_by = std::mem::take(order_by);
+        for (key, _) in &mut order_by {
+            let is_alias = matches!(key, Expression::Column { source: None, name } if alias.as_ref() == Some(name));
+            if is_alias || *key == Expression::Literal(Value::Integer(1)) {
+                key.clone_from(expression);
+            }
+        }
+        let arguments = vec![expression.clone()];
+        let all = AggregateCall { name: "ARRAY_AGG".to_owned(), arguments, order_by, ..AggregateCall::default() };
+        *expression =
+            call("COALESCE", [Expression::Aggregate(Box::new(all)), Expression::Literal(Value::string("{}"))]);
+        Ok(Expression::Subquery(subquery))
+    }
+
     /// Whether `ANY (`, `SOME (` or `ALL (` comes next.
     pub(super) fn is_quantifier(&self) -> bool {
         self.is_standard && self.is(1, "(") && ["ANY", "SOME", "ALL"].iter().any(|word| self.is(0, word))
     }
 
-    /// What follows the operator of a comparison with a quantifier. An array counts as a query of its elements.
+    /// What follows the operator of a comparison with a quantifier.
     pub(super) fn quantified(&mut self, value: Expression, operator: Operator) -> Result<Expression> {
         let is_all = self.is(0, "ALL");
         self.advance();
-        let usage = Usage::Any(value, if is_all { opposite(operator) } else { operator });
+        let operator = if is_all { opposite(operator) } else { operator };
         let any = if self.encloses_query(0) {
-            self.subquery(usage)?
+            self.subquery(Usage::Any(value, operator))?
         } else {
             self.want("(")?;
             let (start, array) = (self.size(), self.expression()?);
             self.count_copies(1, start)?;
             self.want(")")?;
-            let elements = super::standard::call("UNNEST", [array.clone()]);
-            let items = vec![SelectItem::Single { expression: elements, alias: None }];
-            let query = Arc::new(Body::Select(Box::new(Select { items, ..Select::default() })).into());
-            let present = Expression::IsNull { value: Box::new(array), is_negated: true };
-            let branches = vec![(present, Expression::Subquery(Box::new(Subquery { usage, query })))];
-            Expression::Case { operand: None, branches, otherwise: None }
+            any_element(value, operator, array)
         };
         Ok(if is_all { Expression::Not(Box::new(any)) } else { any })
     }
@@ -263,8 +296,12 @@ impl Parser<'_> {
 
     /// An item of the `SELECT` list, and its text if its column gets a generated name.
     fn labeled_item(&mut self) -> Result<(SelectItem, Option<String>)> {
-        let start = self.current().start;
-        let item = self.select_item()?;
+        let (start, position, mut item) = (self.current().start, self.position, self.select_item()?);
+        if let SelectItem::Single { expression, alias: alias @ None } = &mut item
+            && !matches!(expression.uncast(), Expression::Column { .. } | Expression::Field(..))
+        {
+            *alias = self.column_name(expression, position);
+        }
         let is_unnamed = matches!(&item, SelectItem::Single { expression, alias: None }
             if !matches!(expression.uncast(), Expression::Column { .. } | Expression::Field(..)));
         let label = is_unnamed.then(|| {
@@ -306,7 +343,7 @@ impl Parser<'_> {
         if !self.take("OFFSET") {
             return Ok(None);
         }
-        let offset = self.count("OFFSET")?;
+        let offset = self.row_count("OFFSET")?.unwrap_or(0);
         let _ = self.take("ROWS") || self.take("ROW");
         Ok(Some(offset))
     }
@@ -328,6 +365,26 @@ impl Parser<'_> {
         self.want("(")?;
         let elements = self.list(element)?;
         self.want(")").map(|()| elements)
+    }
+}
+
+/// Whether a comparison is true for an element of an array.
+fn any_element(value: Expression, operator: Operator, array: Expression) -> Expression {
+    let is_flat = |list: &[Expression]| !list.is_empty() && !list.iter().any(|one| matches!(one, Expression::Array(_)));
+    match array {
+        Expression::Array(list) if operator == Operator::Equal && is_flat(&list) => {
+            Expression::In { value: Box::new(value), list }
+        }
+        array => {
+            // No column can be written with these names, unless it is quoted.
+            let parameters = ["(any)", "(element)"].map(str::to_owned);
+            let [any, element] = parameters.clone().map(|name| Expression::Column { source: None, name });
+            let body = Box::new(binary(Operator::Or, any, binary(operator, value, element)));
+            let step = Expression::Lambda { parameters: parameters.into(), body };
+            let any = call("REDUCE", [array.clone(), Expression::Literal(Value::Boolean(false)), step]);
+            let present = Expression::IsNull { value: Box::new(array), is_negated: true };
+            Expression::Case { operand: None, branches: vec![(present, any)], otherwise: None }
+        }
     }
 }
 

@@ -62,6 +62,9 @@ impl Parser<'_> {
 
     /// The name of a stream or table, which is part of names in Kafka.
     pub(super) fn source_name(&mut self) -> Result<String> {
+        if let Some(name) = self.relation_name()? {
+            return Ok(name);
+        }
         let start = self.current().start;
         let name = self.name()?;
         if name.contains(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-') {

@@ -32,9 +32,9 @@ pub(super) fn like_ignoring_case(value: Expression, pattern: Expression, escape:
 }
 
 impl Parser<'_> {
-    /// Whether `~`, `~*`, `!~` or `!~*` comes next.
+    /// Whether `~` or `~~`, which is `LIKE`, comes next, also with `!` before it or `*` after it.
     pub(super) fn is_regex_operator(&self) -> bool {
-        ["~", "~*", "!~", "!~*"].iter().any(|operator| self.is(0, operator))
+        ["~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"].iter().any(|operator| self.is(0, operator))
     }
 
     /// One of these operators with its pattern, which `operand` reads.
@@ -45,9 +45,12 @@ impl Parser<'_> {
     ) -> Result<Expression> {
         let token = self.advance();
         let operator = self.text_of(token);
-        let mut arguments = vec![value, self.nested(operand)?];
-        arguments.extend(operator.ends_with('*').then(|| text("i")));
-        let found = Expression::Call { name: "REGEXP_LIKE".to_owned(), arguments };
+        let found = match (self.nested(operand)?, operator.trim_start_matches('!')) {
+            (pattern, "~") => call("REGEXP_LIKE", [value, pattern]),
+            (pattern, "~*") => call("REGEXP_LIKE", [value, pattern, text("i")]),
+            (pattern, "~~") => Expression::Like { value: Box::new(value), pattern: Box::new(pattern), escape: None },
+            (pattern, _) => like_ignoring_case(value, pattern, None),
+        };
         Ok(if operator.starts_with('!') { Expression::Not(Box::new(found)) } else { found })
     }
 
@@ -122,8 +125,23 @@ impl Parser<'_> {
         Ok(if is_negated { Expression::Not(Box::new(any)) } else { any })
     }
 
-    /// The type after `AS` or `::`.
-    pub(super) fn cast_of(&mut self, value: Expression) -> Result<Expression> {
+    /// `COLLATE` with a collation that compares text as the engine does.
+    pub(super) fn collation(&mut self) -> Result<()> {
+        self.advance();
+        self.skip_type_schema()?;
+        let name = self.text_of(self.current());
+        match ["default", "\"default\"", "\"C\"", "\"POSIX\""].iter().any(|known| known.eq_ignore_ascii_case(name)) {
+            true => self.want_kind(self.current().kind, "a collation").map(drop),
+            false => Err(self.invalid("Only the collation \"C\" is supported")),
+        }
+    }
+
+    /// The type after `AS` or `::`. The value has been read since the size was `start`.
+    pub(super) fn cast_of(&mut self, value: Expression, start: usize) -> Result<Expression> {
+        self.skip_type_schema()?;
+        if let Some(cast) = self.object_cast(&value, start)? {
+            return Ok(cast);
+        }
         if self.is(0, "INTERVAL") && !self.types.contains_key("INTERVAL") {
             self.advance();
             return Ok(call("TO_INTERVAL", [value]));

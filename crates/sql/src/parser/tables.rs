@@ -46,7 +46,10 @@ impl Parser<'_> {
     /// A table with its alias. Each one adds to the depth until the end of its `FROM` clause.
     fn table(&mut self) -> Result<Table> {
         self.deeper(5)?;
-        let is_lateral = (self.is(1, "(") || self.is(2, "(")) && self.take("LATERAL");
+        let is_lateral = (self.is(1, "(") || self.is(2, "(") || self.is(2, ".")) && self.take("LATERAL");
+        if self.is(3, "(") {
+            self.skip_schema()?;
+        }
         let table = if is_lateral && self.is(0, "(") {
             Table::Lateral(Box::new(self.parenthesized_query()?))
         } else if self.take_all(&["TABLE", "("]) {
@@ -61,7 +64,10 @@ impl Parser<'_> {
         Ok(if has_alias { Table::Aliased(Box::new(table), self.alias()?) } else { table })
     }
 
-    fn plain_table(&mut self) -> Result<Table> {
+    pub(super) fn plain_table(&mut self) -> Result<Table> {
+        if let Some(table) = self.system_table() {
+            return Ok(table);
+        }
         if !self.is(0, "(") {
             return self.source_or_topic().map(Table::Named);
         }
@@ -80,7 +86,11 @@ impl Parser<'_> {
         if self.is(0, "CUMULATE") {
             return Err(self.invalid("CUMULATE is not supported: use TUMBLE with a running SUM(…) OVER (…)"));
         }
-        let (name, arguments) = (self.name()?, self.parenthesized(Self::expression)?);
+        let name = self.name()?;
+        if let Some(call) = self.system_call(&name)? {
+            return Ok(Table::Functions { calls: vec![call], has_ordinality: self.take_all(&["WITH", "ORDINALITY"]) });
+        }
+        let arguments = self.parenthesized(Self::expression)?;
         let calls = match name.as_str() {
             "UNNEST" => arguments.into_iter().map(|array| call(&name, [array])).collect(),
             _ => vec![Expression::Call { name, arguments }],

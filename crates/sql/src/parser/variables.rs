@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use super::error::ParseError;
 use super::lexer::{self, Kind};
-use super::literal::{number, unquoted};
+use super::literal::{number, unescaped, unquoted};
 use super::{LENGTH_MAX, Parser, Result, Variables, words};
+use crate::ast::Expression;
 use crate::value::Value;
 
 /// What a variable stands for outside of a string.
@@ -24,7 +25,7 @@ pub(super) struct Replaced {
 }
 
 impl Replaced {
-    fn add(&mut self, place: Range<usize>, text: String) -> Result<(), String> {
+    pub(super) fn add(&mut self, place: Range<usize>, text: String) -> Result<(), String> {
         self.length += text.len();
         if self.length > LENGTH_MAX {
             return Err(format!("after variable substitution, the text is longer than {LENGTH_MAX} bytes"));
@@ -137,12 +138,18 @@ impl Parser<'_> {
     /// Takes a string and replaces the variables within.
     pub(super) fn string(&mut self) -> Result<String> {
         let token = self.current();
-        let text = unquoted(self.want_kind(Kind::Text, "a string")?);
+        let (source, written) = (self.text, self.want_kind(Kind::Text, "a string")?);
+        let invalid = |cause| ParseError::invalid(source, token.start, cause);
+        let text = if written.starts_with('\'') { Some(unquoted(written)) } else { unescaped(written) };
+        let text = text.ok_or_else(|| invalid("the string has an invalid escape".to_owned()))?;
         if !text.contains("${") {
             return Ok(text);
         }
-        let source = self.text;
-        let invalid = |cause| ParseError::invalid(source, token.start, cause);
+        // PostgreSQL has no variables.
+        if self.postgres.is_some() {
+            let literal = Expression::Literal(Value::string(&text)).to_string();
+            return self.replaced.add(token.start..token.end, literal).map(|()| text).map_err(invalid);
+        }
         let replaced = replace(&text, &self.variables, LENGTH_MAX).map_err(invalid)?;
         let quoted = format!("'{}'", replaced.replace('\'', "''"));
         self.replaced.add(token.start..token.end, quoted).map_err(invalid)?;

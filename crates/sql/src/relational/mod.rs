@@ -28,7 +28,7 @@ pub(crate) use clock::with_resolved_times;
 pub(crate) use definition::{Definition, PLAN_VERSION, TopicColumns, ViewInput};
 pub(crate) use explain::{Described, explain};
 pub(crate) use plan::Plan;
-pub(crate) use reading::Reading;
+pub(crate) use reading::{Reading, ValueSource};
 pub(crate) use run::{Batch, Program, encoding};
 pub(crate) use topology::build;
 
@@ -61,7 +61,8 @@ pub(crate) fn plan(
     let functions = functions.with_rules(Rules::Standard);
     let mut bound = bind::bind(query, inputs, catalog, purpose, functions)?;
     optimize::optimize(&mut bound, purpose, functions)?;
-    let plan = lower::lower(bound, inputs, purpose);
+    let parameters = std::mem::take(&mut bound.parameters);
+    let plan = Plan { parameters, ..lower::lower(bound, inputs, purpose) };
     let (mut bytes, mut all) = (0, plan.operators.iter().flat_map(|operator| &operator.columns));
     all.try_for_each(|column| add_size(&mut bytes, &column.1))?;
     if size::of_columns(&plan.fields()).is_none() {

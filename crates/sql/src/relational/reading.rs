@@ -1,8 +1,8 @@
 //! [`Reading`]: what a plan needs of the records of one input. A scan decodes no more, and chooses its access path by
 //! it.
 
-use super::bind::chain;
-use super::plan::{Kind, Operator, Plan, Sql, VERSION_FIELDS};
+use super::bind::{chain, operands};
+use super::plan::{JoinKind, Kind, Operator, Plan, Sql, VERSION_FIELDS};
 use crate::ast::{Expression, Operator as Logic};
 use crate::planner::{column, is_volatile, rewrite};
 
@@ -23,7 +23,74 @@ pub(crate) struct Reading {
     pub(crate) checks_all: bool,
 }
 
+impl Reading {
+    /// The operands of `AND` in its filter.
+    pub(crate) fn conditions(self) -> Vec<Expression> {
+        self.filter.into_iter().flat_map(|filter| operands(filter, Logic::And)).collect()
+    }
+}
+
+/// The values of a field in the rows of an input that meet a condition.
+#[derive(Debug)]
+pub(crate) struct ValueSource {
+    pub(crate) input: usize,
+    pub(crate) field: String,
+    pub(crate) filter: Option<Expression>,
+}
+
 impl Plan {
+    /// For each scan of an input, the values among which a field must be for its row to pass the joins that follow.
+    pub(crate) fn value_sources(&self, input: usize, field: &str) -> Vec<Vec<ValueSource>> {
+        let consumers = self.consumers();
+        let of_scan = |scan: usize| {
+            let Operator { kind: Kind::Scan { fields, .. }, columns, .. } = &self.operators[scan] else { return None };
+            let (id, mut sources) = (&columns[fields.iter().position(|own| own == field)?].0, Vec::new());
+            for (index, side) in std::iter::successors(consumers[scan], |(index, _)| consumers[*index]) {
+                match &self.operators[index].kind {
+                    Kind::Join(join) if !join.kind.preserves(side) => {
+                        let keys = join.keys.iter().filter(|key| key[side] == *id);
+                        sources.extend(keys.filter_map(|key| self.value_source(&key[1 - side])));
+                        // Without the row, an outer join has one with nulls, which later operators may count.
+                        if join.kind != JoinKind::Inner {
+                            break;
+                        }
+                    }
+                    Kind::Join(join) if join.kind != JoinKind::Full => {}
+                    Kind::Filter(_) | Kind::Project(_) => {}
+                    _ => break,
+                }
+            }
+            Some(sources)
+        };
+        self.scans(input).map(|scan| of_scan(scan).unwrap_or_default()).collect()
+    }
+
+    /// Where the values of a column come from, if a scan reads them.
+    fn value_source(&self, id: &str) -> Option<ValueSource> {
+        self.operators.iter().enumerate().find_map(|(scan, operator)| {
+            let Kind::Scan { input, fields } = &operator.kind else { return None };
+            let field = fields[operator.columns.iter().position(|own| own.0 == id)?].clone();
+            Some(ValueSource { input: *input, field, filter: self.filter_of(scan) })
+        })
+    }
+
+    /// An expression of the columns of a scan, with the names that these have in the source.
+    fn with_field_names(&self, scan: usize, expression: &Expression) -> Expression {
+        let Operator { kind: Kind::Scan { fields, .. }, columns, .. } = &self.operators[scan] else {
+            return expression.clone();
+        };
+        rewrite(expression, &mut |part| match part {
+            Expression::Column { name, .. } => {
+                columns.iter().position(|own| own.0 == *name).map(|at| column(&fields[at]))
+            }
+            _ => None,
+        })
+    }
+
+    fn filter_of(&self, scan: usize) -> Option<Expression> {
+        chain(Logic::And, self.filters_after(scan).map(|(_, condition)| self.with_field_names(scan, condition)))
+    }
+
     /// The indexes of the operators that read an input.
     fn scans(&self, wanted: usize) -> impl Iterator<Item = usize> {
         let is_scan = move |operator: &Operator| matches!(operator.kind, Kind::Scan { input, .. } if input == wanted);
@@ -53,16 +120,8 @@ impl Plan {
         fields.retain(|field| VERSION_FIELDS.iter().all(|(name, _)| name != field));
         let (consumers, mut filters, mut uses) = (self.consumers(), Vec::new(), Vec::new());
         for scan in self.scans(input) {
-            let Operator { kind: Kind::Scan { fields, .. }, columns, .. } = &self.operators[scan] else { continue };
-            let named = |expression: &Expression| {
-                rewrite(expression, &mut |part| match part {
-                    Expression::Column { name, .. } => {
-                        columns.iter().position(|own| own.0 == *name).map(|at| column(&fields[at]))
-                    }
-                    _ => None,
-                })
-            };
-            filters.push(chain(Logic::And, self.filters_after(scan).map(|(_, condition)| named(condition))));
+            let named = |expression: &Expression| self.with_field_names(scan, expression);
+            filters.push(self.filter_of(scan));
             let (mut last, path) = (scan, std::iter::successors(consumers[scan], |(index, _)| consumers[*index]));
             // Any other operator may use all of each column that reaches it.
             for (index, _) in path {

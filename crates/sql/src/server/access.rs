@@ -117,6 +117,7 @@ impl Metastore {
         topics: Option<&Topics>,
         number: u64,
     ) -> Result<Plan, Fault> {
+        self.check_view_change(actor, &parsed.statement, topics)?;
         let plan = self.plan(parsed, settings, topics, number)?;
         if plan.change.as_ref().is_some_and(|change| affects_all_users(change, self.catalog.types().len())) {
             check_server(actor)?;
@@ -133,14 +134,6 @@ impl Metastore {
             Some(Change::Drop { name }) => (None, Some(name)),
             _ => (None, None),
         };
-        // Replacing a plain view changes what its readers get, as writing its sources would.
-        let replaced = match &plan.change {
-            Some(Change::AddView(view)) => self.catalog.view(&view.name),
-            _ => name.and_then(|name| self.catalog.view(name)),
-        };
-        if replaced.is_some_and(|view| !self.may_use_view(actor, Operation::Write, view)) {
-            return Err(Fault::new(DENIED, "Permission Write is missing for a topic of the view"));
-        }
         changed.into_iter().for_each(|source| needs.own(source));
         if let Some(replaced) = name.and_then(|name| self.catalog.source(name)) {
             needs.own(replaced);
@@ -172,17 +165,50 @@ impl Metastore {
 
     /// Whether a list has a view that is not materialized.
     pub(super) fn sees_view(&self, actor: &Actor, view: &PlainView) -> bool {
-        self.may_use_view(actor, Operation::Describe, view)
+        self.topics_of_view(view).iter().all(|names| names.iter().any(|topic| actor.sees(Operation::Describe, topic)))
     }
 
-    /// The name of a topic without a stream or table can have been folded to upper case.
-    fn may_use_view(&self, actor: &Actor, operation: Operation, view: &PlainView) -> bool {
-        references(&view.query, &self.catalog).iter().all(|Reference { name, text, .. }| {
-            match self.catalog.source(name) {
-                Some(source) => actor.sees(operation, &source.topic.name),
-                None => topic_names(name, text).iter().any(|topic| actor.sees(operation, topic)),
-            }
-        })
+    /// For each source of a view, the topics that it can mean. The name of a topic can have been folded to upper case.
+    fn topics_of_view(&self, view: &PlainView) -> Vec<Vec<String>> {
+        let topics = |Reference { name, text, .. }: &Reference| match self.catalog.source(name) {
+            Some(source) => vec![source.topic.name.clone()],
+            None => topic_names(name, text),
+        };
+        references(&view.query, &self.catalog).iter().map(topics).collect()
+    }
+
+    /// Replacing or dropping a plain view changes what its readers get, as writing its sources would. So it takes Write
+    /// on the topics of that view and of all that read it, or else Alter on the cluster.
+    pub(super) fn check_view_change(
+        &self,
+        actor: &Actor,
+        statement: &Statement,
+        topics: Option<&Topics>,
+    ) -> Result<(), Fault> {
+        let name = match statement {
+            Statement::CreateView(create) if create.or_replace => &create.name,
+            Statement::DropView { name, .. } => name,
+            _ => return Ok(()),
+        };
+        let exists = |topic: &&String| topics.is_none_or(|topics| topics.contains_key(*topic));
+        let may_write =
+            |names: &Vec<String>| names.iter().find(exists).is_some_and(|topic| actor.sees(Operation::Write, topic));
+        let may_change = |view: &PlainView| {
+            let sources = self.topics_of_view(view);
+            !sources.is_empty() && sources.iter().all(may_write)
+        };
+        let mut affected =
+            self.catalog.views().values().filter(|view| self.catalog.reaches([view.name.clone()].into_iter(), name));
+        match self.catalog.view(name).is_none()
+            || affected.all(|view| may_change(view))
+            || actor.may_to_cluster(Operation::Alter)
+        {
+            true => Ok(()),
+            false => Err(Fault::new(
+                DENIED,
+                "Permission Write is missing for the topics of the view, or of a view that reads it",
+            )),
+        }
     }
 
     /// Whether a list has a query.

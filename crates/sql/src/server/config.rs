@@ -79,12 +79,22 @@ properties! {
         "URL of the Connect worker. The default applies only with the brokers at localhost:9092.";
     "access.control.allow.origin": String = "", Low => allowed_origin: String,
         "The origin allowed to make cross-origin requests, or `*` for any origin.";
+    "ottla.sql.postgres.listener": String = none, High => postgres_listener: Option<(String, u16)> as address,
+        "`HOST:PORT` for PostgreSQL clients. It has the TLS and the users of `listeners`.";
     "ottla.sql.state.max.bytes": Long = none where AtLeast(0), Medium => state_max: StateMax as state_max,
         "The maximum size on disk of persistent query state, in bytes. Defaults to the entire disk, or to part of it when embedded in a node. It also limits the internal topics of each query in each log directory of a broker, where the default is a quarter of the disk.";
     "ottla.sql.state.memory.max.bytes": Long = none where AtLeast(0), Medium => state_memory_max_bytes: u64 as memory_max,
         "The maximum size in memory of persistent query state and its caches, in bytes. Defaults to half of the memory, or to two thirds without a state directory.";
     "ottla.sql.time.zone": String = none, Low => time_zone: Option<Zone> as time_zone,
         "Time zone of `TIMESTAMP_FORMAT`, `STRINGTOTIMESTAMP` and `TIMESTAMPTOSTRING` for times without a zone, such as `Europe/Berlin`. The default is UTC; ksqlDB uses the zone of its system.";
+}
+
+fn address(text: &str) -> Result<Option<(String, u16)>, &'static str> {
+    let parse = |text: &str| {
+        let (host, port) = text.rsplit_once(':').filter(|(host, _)| !host.contains('/'))?;
+        Some((if host.is_empty() { "0.0.0.0" } else { host.trim_matches(['[', ']']) }.to_owned(), port.parse().ok()?))
+    };
+    Some(text).filter(|text| !text.is_empty()).map(|text| parse(text).ok_or("expected HOST:PORT")).transpose()
 }
 
 fn replicas(text: &str) -> Result<i16, &'static str> {

@@ -5,7 +5,7 @@
 //!   rest ── Engine ─┬─ plans a statement, creates its topics, writes it to the command topic (journal)
 //!                   ├─ Queries: runs what the Metastore has, replayed from the command topic
 //!                   ├─ push: a query whose rows go to its client
-//!                   └─ pull: reads the stores of running queries
+//!   postgres ───────┴─ pull: reads topics, the stores of running queries, and the system tables
 //! ```
 
 mod access;
@@ -20,6 +20,7 @@ mod disk_rules;
 mod engine;
 mod event_time;
 mod fault;
+mod handler;
 mod headless;
 mod internal_topics;
 mod log;
@@ -30,6 +31,7 @@ mod new_topic;
 mod offline;
 mod others;
 mod policy;
+mod postgres;
 mod print;
 mod properties;
 mod pull;
@@ -48,6 +50,7 @@ mod standby;
 mod starts;
 mod state;
 mod status;
+mod system;
 mod terminate;
 mod threads;
 mod topic_checks;
@@ -70,8 +73,10 @@ use ottla_journal::{Journal, Keeper, TopicOptions};
 
 use crate::functions::Registry;
 use engine::Engine;
+use handler::Protocols;
 use metastore::Metastore;
-use rest::{OPEN_PATHS, Rest};
+pub use postgres::POSTGRES_LISTENER;
+use rest::OPEN_PATHS;
 pub use status::{SqlFigures, SqlStatus};
 #[doc(hidden)]
 pub use view_settings::BEFORE_VIEW;
@@ -93,7 +98,11 @@ pub async fn start(mut config: SqlConfig) -> io::Result<SqlServer> {
         config.client.security.has_credentials(),
         config.advertised.as_deref(),
     )?;
-    let listening = Listening::bind(config.listener.addresses().await?.with_open_paths(&OPEN_PATHS)).await?;
+    let mut sockets = config.listener.addresses().await?.with_open_paths(&OPEN_PATHS);
+    if let Some((host, port)) = &config.postgres_listener {
+        sockets = sockets.with_other_protocol(POSTGRES_LISTENER, net::resolve(host, *port).await?, false);
+    }
+    let listening = Listening::bind(sockets).await?;
     SqlServer::serve(config, listening).await
 }
 
@@ -111,10 +120,10 @@ impl Service for SqlServer {
             let (engine, keeper) = engine(config, budget)?;
             let engine = Arc::new(engine);
             engine.config.status.is_of(&engine);
-            Ok(Arc::new(Rest::new(engine, keeper)))
+            Ok(Arc::new(Protocols::new(engine, keeper)))
         };
-        let (http, rest) = HttpServer::serve("sql server", listening, make).await?;
-        let server = Self { http, engine: Arc::clone(rest.engine()) };
+        let (http, protocols) = HttpServer::serve("sql server", listening, make).await?;
+        let server = Self { http, engine: Arc::clone(&protocols.engine) };
         if let Some(file) = server.engine.config.queries_file.clone()
             && let Err(fault) = server.engine.load(&file).await
         {
@@ -175,7 +184,14 @@ impl SqlServer {
     /// The URLs of all listeners, for people.
     #[must_use]
     pub fn urls(&self) -> String {
-        self.http.urls()
+        let postgres = self.postgres_address().map(|address| format!(", postgresql://{address}"));
+        self.http.urls() + &postgres.unwrap_or_default()
+    }
+
+    /// The bound address for PostgreSQL clients.
+    #[must_use]
+    pub fn postgres_address(&self) -> Option<SocketAddr> {
+        self.http.other_address()
     }
 
     /// Commits and ends the queries, which other servers continue.

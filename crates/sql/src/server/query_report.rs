@@ -6,6 +6,8 @@ use serde_json::Value as Json;
 
 use super::running::Running;
 
+const HIDDEN: &str = "a record cannot be processed; the cause requires Read on the sources of the query";
+
 /// A query on one server.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct QueryReport {
@@ -49,7 +51,7 @@ impl QueryReport {
         if self.is_waiting { "WAITING" } else { &self.state }
     }
 
-    pub(super) fn of(running: &Running) -> Self {
+    pub(super) fn of(running: &Running, may_read_sources: bool) -> Self {
         let restorations = running.streams.as_ref().map(KafkaStreams::restorations).unwrap_or_default();
         let task = |task: TaskStatus| {
             let has_table = task.lags.keys().any(|input| running.sources.iter().any(|topic| **topic == *input.topic));
@@ -72,7 +74,9 @@ impl QueryReport {
         Self {
             state: if is_waiting { "ERROR" } else { status }.to_owned(),
             is_waiting,
-            error: running.error(),
+            error: running
+                .error()
+                .map(|error| if may_read_sources || !running.has_task_error() { error } else { HIDDEN.to_owned() }),
             standby_error: running.standby.error(),
             changelog_warnings: running.streams.iter().flat_map(KafkaStreams::changelog_warnings).collect(),
             warnings: Json::Null,

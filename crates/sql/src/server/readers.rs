@@ -7,6 +7,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::fault::Fault;
 
+/// The code of the error when all places are taken.
+pub(super) const NO_PLACE: u32 = 40003;
 /// Most readers of a server at a time.
 const MAX_READERS: usize = 1_000;
 /// A reader needs one connection for offsets and one for fetches, at least.
@@ -29,12 +31,17 @@ impl Readers {
         Self { places: Arc::new(Semaphore::new(limit)), limit }
     }
 
+    /// Completes when a place is free.
+    pub(crate) async fn has_place(&self) {
+        drop(self.places.acquire().await);
+    }
+
     /// Takes a place, which the reader keeps until it ends.
     pub(crate) fn enter(&self) -> Result<OwnedSemaphorePermit, Fault> {
         let limit = self.limit;
         let full =
             || format!("A server can run at most {limit} push queries, including PRINT and pull queries on streams");
-        Arc::clone(&self.places).try_acquire_owned().map_err(|_| Fault::new(40003, full()))
+        Arc::clone(&self.places).try_acquire_owned().map_err(|_| Fault::new(NO_PLACE, full()))
     }
 }
 

@@ -127,7 +127,10 @@ impl Engine {
         let state = self.journal.state();
         let seen = state.queries.keys().filter(|id| state.sees_query(actor, id));
         let report = |id: &String| {
-            let (mut report, found) = (QueryReport::of(&*self.queries.get(id)?), self.warnings_of(id, actor));
+            let (mut report, found) = (
+                QueryReport::of(&*self.queries.get(id)?, self.may_read_sources(id, actor)),
+                self.warnings_of(id, actor),
+            );
             if !found.is_empty() {
                 report.warnings = warnings::lists(&found);
             }

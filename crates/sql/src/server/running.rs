@@ -163,6 +163,12 @@ impl Running {
         cause.downcast_ref::<DataError>().filter(|cause| !cause.is_retriable()).map(|cause| cause.message.clone())
     }
 
+    /// Whether its error comes from processing a record, so that it can quote that record.
+    pub(super) fn has_task_error(&self) -> bool {
+        let mut errors = self.streams.iter().flat_map(|streams| [streams.error(), streams.failure()]).flatten();
+        errors.any(|error| matches!(error, RuntimeError::Task(_) | RuntimeError::Panicked(_)))
+    }
+
     /// Why the query does not run.
     pub(crate) fn error(&self) -> Option<String> {
         let current = |streams: &KafkaStreams| match streams.state() {

@@ -181,6 +181,7 @@ impl Engine {
         if create.is_materialized {
             return Ok(());
         }
+        self.journal.state().check_view_change(actor, &parsed.statement, Some(topics))?;
         // The view would take the place of that topic in the queries of all users.
         if let Some(topic) = topics.keys().find(|topic| topic.eq_ignore_ascii_case(&create.name))
             && self.journal.state().catalog.source(&create.name).is_none()
@@ -195,7 +196,7 @@ impl Engine {
             )));
         }
         Box::pin(self.check_servers_run_views()).await?;
-        let columns = Box::pin(self.result_columns(Asked::without_client(&create.query, session, actor))).await?;
+        let (columns, _) = Box::pin(self.describe_pull(Asked::without_client(&create.query, session, actor))).await?;
         match create.columns.len() > columns.len() {
             true => Err(Fault::statement("The view has fewer columns than its statement lists.")),
             false => Ok(()),

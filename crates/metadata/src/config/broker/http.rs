@@ -18,6 +18,9 @@ rows! {
     "ottla.sql.listener": String = none where Any, High, ReadOnly,
         yes("server::config_effects::sql::sql_listener"),
         "`HOST:PORT` or `https://HOST:PORT` for the SQL server; empty to disable. A node without a properties file uses 127.0.0.1:8088.";
+    "ottla.sql.postgres.listener": String = none where Any, High, ReadOnly,
+        yes("server::config_effects::postgres::postgres_listener"),
+        "`HOST:PORT` for PostgreSQL clients of the SQL server; empty to disable. It has the TLS and the users of `ottla.sql.listener`. A node without a properties file uses 127.0.0.1:5488, unless that property is set.";
     "ottla.sql.state.dir": String = none where Any, Medium, ReadOnly,
         yes("server::config_effects::sql::state_of_queries"),
         "Directory for SQL query state. Default: the path of the first log directory with the suffix `-sql`.";

@@ -126,7 +126,7 @@ impl Cluster {
     fn write_profile(&self) -> io::Result<()> {
         let mut profile = format!("bootstrap.servers={}\n", self.bootstrap_servers());
         for (kind, forwarder) in &self.forwarders {
-            profile.extend(kind.prefix.map(|prefix| format!("{prefix}url={}\n", forwarder.url())));
+            profile.extend(kind.prefix.map(|prefix| format!("{prefix}url={}\n", kind.url(forwarder.address()))));
         }
         let directory = self.directory.join(PROFILES_DIR);
         fs::create_dir_all(&directory)?;
@@ -139,12 +139,15 @@ impl Cluster {
 
     /// The common URL of the service that has this prefix in a connection profile.
     pub(in crate::cli) fn url(&self, prefix: &str) -> Option<String> {
-        self.forwarders.iter().find(|(kind, _)| kind.prefix == Some(prefix)).map(|(_, forwarder)| forwarder.url())
+        self.forwarders
+            .iter()
+            .find(|(kind, _)| kind.prefix == Some(prefix))
+            .map(|(kind, forwarder)| kind.url(forwarder.address()))
     }
 
     /// The addresses of a cluster with `--services`, and the shell command that selects its profile.
     pub(in crate::cli) fn addresses(&self) -> String {
-        let services = self.forwarders.iter().map(|(kind, forwarder)| (kind.title, forwarder.url()));
+        let services = self.forwarders.iter().map(|(kind, forwarder)| (kind.title, kind.url(forwarder.address())));
         let rows = services.chain([("brokers", self.bootstrap_servers())]);
         let table = rows.map(|(title, address)| format!("  {title:<17}{address}")).collect::<Vec<_>>().join("\n");
         let directory = self.directory.join(PROFILES_DIR).to_string_lossy().replace('\'', r"'\''");

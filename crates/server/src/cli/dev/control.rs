@@ -164,7 +164,7 @@ fn state_event(event: &str, cluster: &Cluster) -> Value {
     };
     let mut urls = Map::new();
     for (kind, forwarder) in &cluster.forwarders {
-        urls.insert(kind.name.to_owned(), forwarder.url().into());
+        urls.insert(kind.name.to_owned(), kind.url(forwarder.address()).into());
     }
     json!({
         "event": event,

@@ -38,8 +38,8 @@ impl Forwarder {
         Ok(Self { port, target, _acceptor: task::spawn("forwarder", accept(listener, targets)).abort_on_drop() })
     }
 
-    pub(super) fn url(&self) -> String {
-        format!("http://{}", self.port.address())
+    pub(super) fn address(&self) -> SocketAddr {
+        self.port.address()
     }
 
     /// Sets the target. A change closes all connections, because a paused node would leave them unanswered.
@@ -152,7 +152,7 @@ mod tests {
         Runtime::new(1).unwrap().block_on(async {
             let first = Forwarder::bind(None).await.unwrap();
             let second = Forwarder::bind(Some(first.port.address().port())).await.unwrap();
-            assert_ne!(first.url(), second.url());
+            assert_ne!(first.address(), second.address());
             // The system does not assign ports of this range.
             let free = free_ports::in_a_row(30_000 + first.port.address().port() % 2_000, 1).await.unwrap();
             assert_eq!(Forwarder::bind(Some(free)).await.unwrap().port.address().port(), free);

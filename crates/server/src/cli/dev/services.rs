@@ -1,4 +1,4 @@
-//! The HTTP services of the nodes. A listener with port 0 gets a reserved port on each node.
+//! The services of the nodes. A listener with port 0 gets a reserved port on each node.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use ottla_env::net::ReservedPort;
 
 use crate::cli::new_node::split_listener;
 
-/// One of the HTTP services that a node can run.
+/// One of the services that a node can run.
 pub(super) struct Kind {
     /// Its name in events.
     pub(super) name: &'static str,
@@ -24,7 +24,14 @@ pub(super) struct Kind {
     is_built: bool,
 }
 
-static KINDS: [Kind; 5] = [
+impl Kind {
+    /// The URL of the service at an address, without TLS.
+    pub(super) fn url(&self, address: SocketAddr) -> String {
+        format!("{}://{address}", if self.key.contains("postgres") { "postgresql" } else { "http" })
+    }
+}
+
+static KINDS: [Kind; 6] = [
     Kind {
         name: "console",
         title: "console",
@@ -65,6 +72,14 @@ static KINDS: [Kind; 5] = [
         prefix: Some(SQL),
         is_built: cfg!(feature = "sql"),
     },
+    Kind {
+        name: "postgresql",
+        title: "PostgreSQL",
+        key: "ottla.sql.postgres.listener",
+        default_port: 5488,
+        prefix: None,
+        is_built: cfg!(feature = "sql"),
+    },
 ];
 
 /// A service of one node.
@@ -101,7 +116,7 @@ pub(super) fn assign(overrides: &mut [String], nodes: u16) -> anyhow::Result<Vec
             "127.0.0.1".clone_into(&mut bound.host);
         }
         let address = SocketAddr::from(([127, 0, 0, 1], bound.port));
-        let url = format!("{}{address}", if scheme.is_empty() { "http://" } else { scheme });
+        let url = if scheme.is_empty() { kind.url(address) } else { format!("{scheme}{address}") };
         *property = format!("{key}={scheme}{bound}");
         services.push(Service { kind, url, address, _reservation: reservation });
     }

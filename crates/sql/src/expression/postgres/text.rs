@@ -99,8 +99,48 @@ pub(super) fn parser(to: &SqlType) -> Option<Parse> {
         },
         SqlType::Date | SqlType::Timestamp | SqlType::TimestampMicros | SqlType::TimestampTz => instant,
         _ if *to == Span::sql_type() => |text, _| Ok(Span::parse(text)?.to_value()),
+        SqlType::Array(element)
+            if **element == SqlType::String || !matches!(**element, SqlType::Array(_)) && parser(element).is_some() =>
+        {
+            array
+        }
         _ => return None,
     })
+}
+
+/// Reads an array with one dimension, such as `{1,NULL,"a b"}`.
+fn array(text: &str, to: &SqlType) -> Result<Value, FunctionError> {
+    let inner = text.trim_ascii().strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
+    let (SqlType::Array(of), Some(inner)) = (to, inner) else { return Err(invalid(text, to)) };
+    let (mut characters, mut elements) = (inner.trim_ascii().chars(), Vec::new());
+    let mut has_more = !characters.as_str().is_empty();
+    while has_more {
+        // Quoted and escaped characters are kept, whereas other white space around an element is not.
+        let (mut element, mut kept, mut is_quoted) = (String::new(), None, false);
+        has_more = loop {
+            match characters.next() {
+                None if !is_quoted => break false,
+                Some(',') if !is_quoted => break true,
+                Some('"') => (is_quoted, kept) = (!is_quoted, Some(element.len())),
+                Some('\\') => {
+                    element.push(characters.next().ok_or_else(|| invalid(text, to))?);
+                    kept = Some(element.len());
+                }
+                Some(other) if is_quoted || !matches!(other, '{' | '}') => {
+                    element.extend((is_quoted || !element.is_empty() || !other.is_ascii_whitespace()).then_some(other));
+                }
+                _ => return Err(invalid(text, to)),
+            }
+        };
+        element.truncate(element.trim_ascii_end().len().max(kept.unwrap_or(0)));
+        elements.push(match (kept, parser(of)) {
+            (None, _) if element.is_empty() => return Err(invalid(text, to)),
+            (None, _) if element.eq_ignore_ascii_case("null") => Value::Null,
+            (_, Some(parse)) => parse(&element, of)?,
+            (_, None) => Value::string(element),
+        });
+    }
+    Ok(Value::Array(elements.into()))
 }
 
 fn boolean(text: &str, to: &SqlType) -> Result<Value, FunctionError> {
@@ -152,9 +192,9 @@ fn instant(text: &str, to: &SqlType) -> Result<Value, FunctionError> {
     })?;
     match to {
         // Rounding the fraction must not change the day.
-        SqlType::Date => {
-            Ok(Value::Date(text.get(..10).and_then(iso_date).unwrap_or(local.div_euclid(DAY_MICROS) as i32)))
-        }
+        SqlType::Date => Ok(Value::Date(
+            text.trim_ascii().get(..10).and_then(iso_date).unwrap_or(local.div_euclid(DAY_MICROS) as i32),
+        )),
         SqlType::Timestamp => Ok(Value::Timestamp((local - offset).div_euclid(1_000))),
         // PostgreSQL ignores the offset, and ksqlDB applies it.
         SqlType::TimestampMicros if offset != 0 => Err(FunctionError(format!(

@@ -13,15 +13,18 @@ use crate::value::Value;
 
 pub(super) const SCALARS: &[&[Function]] = &[math::SCALARS, string::SCALARS, time::SCALARS];
 
-pub(super) const TABLES: &[&[Function]] = &[&[variant(
-    "GENERATE_SERIES",
-    &[
-        Overload::new("INTEGER, INTEGER -> INTEGER", series),
-        Overload::new("INTEGER, INTEGER, INTEGER -> INTEGER", series),
-        Overload::new("BIGINT, BIGINT -> BIGINT", series),
-        Overload::new("BIGINT, BIGINT, BIGINT -> BIGINT", series),
-    ],
-)]];
+pub(super) const TABLES: &[&[Function]] = &[&[
+    variant(
+        "GENERATE_SERIES",
+        &[
+            Overload::new("INTEGER, INTEGER -> INTEGER", series),
+            Overload::new("INTEGER, INTEGER, INTEGER -> INTEGER", series),
+            Overload::new("BIGINT, BIGINT -> BIGINT", series),
+            Overload::new("BIGINT, BIGINT, BIGINT -> BIGINT", series),
+        ],
+    ),
+    variant("GENERATE_SUBSCRIPTS", &[Overload::new("ARRAY<T>, INTEGER -> INTEGER", subscripts)]),
+]];
 
 const fn variant(name: &'static str, overloads: &'static [Overload]) -> Function {
     Function { name, category: "", description: "", overloads }
@@ -44,4 +47,14 @@ fn series(call: &Call<'_>) -> Result<Value, FunctionError> {
         _ => Value::Bigint(number as i64),
     };
     Ok(Value::Array((0..count).map(|index| value(first + index * step)).collect()))
+}
+
+/// An array has one dimension, even if its elements are arrays.
+fn subscripts(call: &Call<'_>) -> Result<Value, FunctionError> {
+    match call.arguments {
+        [Value::Array(elements), Value::Integer(1)] => {
+            Ok(Value::Array((1..).take(elements.len()).map(Value::Integer).collect()))
+        }
+        _ => Ok(Value::Array(std::iter::empty().collect())),
+    }
 }

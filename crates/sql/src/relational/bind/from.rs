@@ -7,7 +7,7 @@ use super::subquery::has_subquery;
 use super::{Binder, Node, Purpose, binary, call, conjuncts};
 use crate::ast::relational::{Alias, JoinCondition, Query, Table, TimeWindows};
 use crate::ast::{self, Expression, Operator, SourceKind};
-use crate::catalog::schema::{is_pseudo_column, is_window_bound};
+use crate::catalog::schema::is_pseudo_column;
 use crate::parser::spellings;
 use crate::planner::{GENERATED, column};
 use crate::relational::plan::{JoinKind, Kind, VERSION_FIELDS};
@@ -124,11 +124,8 @@ impl Binder<'_> {
             ));
         }
         let all = source.schema.for_query(source.is_windowed());
-        // As in ksqlDB, the key comes first, and the bounds of a window follow it.
         let mut ordered = Vec::from_iter(all.value());
-        ordered.sort_by_key(|field| {
-            (!source.schema.is_key(&field.name), !source.is_windowed() || !is_window_bound(&field.name))
-        });
+        ordered.sort_by_key(|field| source.column_rank(&field.name));
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
         for field in ordered {
             let defined = self.symbols.define(&field.name, field.sql_type.clone())?;

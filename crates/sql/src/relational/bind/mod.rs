@@ -5,6 +5,7 @@ mod decorrelate;
 mod from;
 mod group;
 mod names;
+mod parameters;
 mod select;
 mod sets;
 mod sources;
@@ -76,6 +77,7 @@ pub(super) struct Bound<'a> {
     pub(super) page: (u64, Option<u64>),
     pub(super) labels: Vec<String>,
     pub(super) has_wildcard: bool,
+    pub(super) parameters: BTreeMap<usize, SqlType>,
     /// The IDs of the columns that must not be removed even if they are unused.
     pub(super) pinned: BTreeSet<String>,
     pub(super) symbols: Symbols<'a>,
@@ -106,6 +108,9 @@ struct Binder<'a> {
     /// Each use of a `WITH` query whose rows are not determined, with the IDs of its columns.
     undetermined: Vec<(Arc<Query>, Vec<String>)>,
     pinned: BTreeSet<String>,
+    /// The types of the parameters that have no value, by their index.
+    parameters: BTreeMap<usize, SqlType>,
+    infers_parameters: bool,
     has_wildcard: bool,
     nesting: usize,
     nodes: usize,
@@ -132,6 +137,8 @@ pub(super) fn bind<'a>(
         preceding: Vec::new(),
         undetermined: Vec::new(),
         pinned: BTreeSet::new(),
+        parameters: BTreeMap::new(),
+        infers_parameters: text.contains('$'),
         has_wildcard: false,
         nesting: 0,
         nodes: 0,
@@ -144,8 +151,8 @@ pub(super) fn bind<'a>(
     };
     let (node, order) = binder.sort_keys(relation.node, relation.order)?;
     let (root, result) = binder.symbols.named(node, relation.outputs)?;
-    let Binder { pinned, has_wildcard, symbols, .. } = binder;
-    Ok(Bound { root, result, order, page, labels: relation.labels, has_wildcard, pinned, symbols })
+    let Binder { pinned, has_wildcard, parameters, symbols, .. } = binder;
+    Ok(Bound { root, result, order, page, labels: relation.labels, has_wildcard, parameters, pinned, symbols })
 }
 
 impl Node {
@@ -383,7 +390,7 @@ fn literal(number: i64) -> Expression {
 }
 
 /// The operands of a chain of `AND` or of `OR`.
-fn operands(condition: Expression, of: Operator) -> Vec<Expression> {
+pub(super) fn operands(condition: Expression, of: Operator) -> Vec<Expression> {
     let (mut all, mut pending) = (Vec::new(), vec![condition]);
     while let Some(next) = pending.pop() {
         match next {

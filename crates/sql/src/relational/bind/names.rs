@@ -8,6 +8,7 @@ use crate::ast::{Expression, Operator, SortOrder};
 use crate::catalog::StatementError;
 use crate::catalog::schema::quoted;
 use crate::functions::{WITHOUT_PARENTHESES, canonical};
+use crate::parser::parameter_index;
 use crate::planner::{column, convert_magic_times, is_volatile, rewrite, try_rewrite, visit};
 use crate::relational::clock::current_time;
 use crate::relational::{Result, refuse};
@@ -165,7 +166,11 @@ impl Binder<'_> {
 
     pub(super) fn resolve_part(&mut self, expression: &Expression, context: Context<'_>) -> Result<Expression> {
         self.count_terms(expression)?;
+        if self.infers_parameters {
+            self.infer_parameters(expression, context);
+        }
         try_rewrite(expression, &mut |part| match part {
+            _ if let Some(index) = parameter_index(part) => Ok(Some(self.placeholder(index))),
             Expression::Column { source, name } => self.column(source.as_deref(), name, context).map(Some),
             Expression::Lambda { parameters, body } => self.lambda(parameters, body, context).map(Some),
             Expression::Over(over) => self.window_call(over, context).map(Some),

@@ -23,6 +23,7 @@ use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::metastore::{Metastore, PersistentQuery};
 use crate::server::recreated;
+use crate::server::reports::QUERY_FAILED;
 use crate::server::session::LAG_WAIT;
 use crate::server::upstream::upstream;
 
@@ -85,11 +86,27 @@ impl Engine {
         Ok(())
     }
 
+    /// As [`Self::check_valid`], for a view that has stopped during a wait, or on the server of a warning.
+    pub(super) fn check_valid_after_wait(
+        &self,
+        topic: &str,
+        actor: &Actor,
+        warnings: &[Diagnostic],
+    ) -> Result<(), Fault> {
+        self.check_valid(topic, actor)?;
+        warnings
+            .iter()
+            .find(|warning| warning.code == QUERY_FAILED)
+            .map_or(Ok(()), |failure| Err(Fault::statement(&failure.message)))
+    }
+
     /// The cause can contain data of the view's sources.
     fn stopped_view(&self, id: &str, cause: &str, actor: &Actor) -> Fault {
         Fault::statement(match self.may_read_sources(id, actor) {
             true => format!("{id} has stopped, because {cause}"),
-            false => "A view that this query depends on has stopped. SHOW QUERIES has the cause".to_owned(),
+            false => {
+                "A view that this query depends on has stopped. Only a reader of its sources sees the cause".to_owned()
+            }
         })
     }
 

@@ -132,6 +132,7 @@ impl Engine {
         if !is_forwarded && keys.is_none() {
             warnings.extend(Box::pin(self.warnings_of_others(topic, keeper, asked.login, None)).await);
         }
+        self.check_valid_after_wait(topic, actor, &warnings)?;
         let limit = usize::try_from(planned.plan.page.1.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
         let memory = self.budget.memory().clone();
         // The server that received the query decides for all servers, whose configurations may differ.

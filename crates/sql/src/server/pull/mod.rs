@@ -24,6 +24,7 @@ mod snapshot;
 mod stores;
 mod topic;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::rights::Actor;
@@ -38,11 +39,12 @@ use super::running::Running;
 use super::waiting::Peak;
 use crate::ast::{SourceKind, StandardQuery};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION};
-use crate::catalog::{Column, Source};
+use crate::catalog::{Column, PlainView, Source};
 use crate::planner::Settings;
 use crate::relational;
 use crate::scan::{MEMORY_MAX, Memory};
 use crate::topology::View;
+use crate::types::SqlType;
 use plan::{Named, Origin, Planned};
 use sample::Progress;
 pub(super) use sample_cache::SampleCache;
@@ -69,13 +71,15 @@ pub(crate) struct Asked<'r> {
     pub(crate) progress: Option<&'r mpsc::Sender<Item>>,
     /// The value of `NOW()`.
     pub(crate) now_ms: i64,
+    /// Whether its client uses PostgreSQL's protocol.
+    pub(crate) is_postgres: bool,
 }
 
 impl<'r> Asked<'r> {
     /// A query that is only planned.
     pub(crate) fn without_client(query: &'r StandardQuery, session: &'r Session, actor: &'r Actor) -> Self {
         let now_ms = session.get(forward::NOW).and_then(|now| now.parse().ok()).unwrap_or_else(time::wall_clock_ms);
-        Self { query, session, actor, login: None, form: Form::Objects, progress: None, now_ms }
+        Self { query, session, actor, login: None, form: Form::Objects, progress: None, now_ms, is_postgres: false }
     }
 }
 
@@ -128,7 +132,11 @@ impl Engine {
         }
         let planned = Box::pin(self.plan_pull(asked, sources, &progress)).await?;
         let mut lacks_close_time = false;
-        if let Some((table, keeper)) = self.stores_for(&planned).await {
+        // Other servers send their rows in the forms of ksqlDB's API.
+        let is_local = |running: &Running| running.streams.as_ref().is_ok_and(|streams| streams.endpoints().len() <= 1);
+        let stores =
+            self.stores_for(&planned).await.filter(|(_, (running, _))| !asked.is_postgres || is_local(running));
+        if let Some((table, keeper)) = stores {
             let may_scan = !is_off(&self.settings(asked.session), TABLE_SCAN)
                 && !asked.session.contains_key(forward::IS_FORWARDED);
             let cannot_start = keeper.0.streams.is_err() && !keeper.0.is_stopped;
@@ -194,13 +202,35 @@ impl Engine {
         }
         let inputs =
             admission.prepare(asked, &Progress::default(), Box::pin(self.prepare_inputs(asked, &mut planned))).await?;
-        self.start(asked, planned, inputs, admission)
+        let of_system = |origin: &Origin| if let Origin::System(table) = origin { Some(*table) } else { None };
+        let tables = (&planned.plan, planned.origins.iter().map(of_system).collect());
+        let rows = Box::pin(self.system_rows(tables, (asked.session, asked.actor), &mut planned.warnings));
+        let rows = admission.prepare(asked, &Progress::default(), rows).await?;
+        self.start(asked, planned, (rows, inputs), admission)
     }
 
-    /// The columns of a query's result.
-    pub(in crate::server) async fn result_columns(self: &Arc<Self>, asked: Asked<'_>) -> Result<Vec<Column>, Fault> {
-        let (sources, _place) = (Box::pin(self.sources_of(asked)).await?, self.readers.enter()?);
-        Ok(Box::pin(self.plan_pull(asked, sources, &Progress::default())).await?.columns())
+    /// The columns of a query's result, and the types of its parameters by their index.
+    pub(in crate::server) async fn describe_pull(
+        self: &Arc<Self>,
+        asked: Asked<'_>,
+    ) -> Result<(Vec<Column>, BTreeMap<usize, SqlType>), Fault> {
+        let sources = Box::pin(self.sources_of(asked)).await?;
+        let has_topic = sources.0.iter().any(|source| matches!(source, Named::Topic(..)));
+        let _place = has_topic.then(|| self.readers.enter()).transpose()?;
+        let planned = Box::pin(self.plan_pull(asked, sources, &Progress::default())).await?;
+        Ok((planned.columns(), planned.plan.parameters))
+    }
+
+    /// The columns that the query of a plain view has now. This takes the permissions of that query.
+    pub(in crate::server) async fn view_columns(
+        self: &Arc<Self>,
+        view: &PlainView,
+        session: &Session,
+        actor: &Actor,
+    ) -> Result<Vec<Column>, Fault> {
+        let (mut columns, _) = self.describe_pull(Asked::without_client(&view.query, session, actor)).await?;
+        columns.iter_mut().zip(&view.columns).for_each(|(column, name)| column.field.name.clone_from(name));
+        Ok(columns)
     }
 
     /// The columns of a query, the names of its sources, and its plan. `None` if it reads a topic: `EXPLAIN` reads no

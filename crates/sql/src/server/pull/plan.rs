@@ -23,6 +23,7 @@ use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::policy::PULL_QUERIES;
 use crate::server::rest::{Item, Rows};
+use crate::server::system::SystemTable;
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -63,6 +64,7 @@ fn labels(columns: &[Column], texts: &[String]) -> Vec<String> {
 pub(super) enum Named {
     Declared(Arc<Source>),
     Topic(String, Reference),
+    System(&'static SystemTable),
 }
 
 /// Where the rows of an input come from.
@@ -71,6 +73,7 @@ pub(super) enum Origin {
     Declared(Arc<Source>),
     /// The snapshot from which the columns of a topic were inferred.
     Topic(Box<Snapshot>, Inferred),
+    System(&'static SystemTable),
     /// A scan has taken over.
     Read,
 }
@@ -82,15 +85,18 @@ pub(super) struct Planned {
     pub(super) origins: Vec<Origin>,
     pub(super) warnings: Vec<Diagnostic>,
     spellings: FieldSpellings,
+    allows_repeated_names: bool,
 }
 
 impl Planned {
-    /// A repeated name gets its position appended, because clients would reject it.
+    /// A repeated name gets its position appended, because ksqlDB's clients would reject it.
     pub(super) fn columns(&self) -> Vec<Column> {
         let mut fields = self.plan.fields();
         let (mut taken, mut seen): (HashSet<_>, _) =
             (fields.iter().map(|field| field.name.clone()).collect(), HashSet::new());
-        for (position, field) in (1..).zip(&mut fields).filter(|(_, field)| !seen.insert(field.name.clone())) {
+        for (position, field) in
+            (1..).zip(&mut fields).filter(|(_, field)| !self.allows_repeated_names && !seen.insert(field.name.clone()))
+        {
             while !taken.insert(field.name.clone()) {
                 field.name = format!("{}_{position}", field.name);
             }
@@ -123,7 +129,8 @@ impl Engine {
         let mut state = self.journal.state();
         let mut all = references(asked.query, &state.catalog);
         // Another server may just have created a stream with the name of its topic.
-        if all.iter().any(|one| state.catalog.source(&one.name).is_none()) && self.has_news_since(&state).await {
+        let is_known = |name: &str| state.catalog.source(name).is_some() || SystemTable::named(name).is_some();
+        if !all.iter().all(|one| is_known(&one.name)) && self.has_news_since(&state).await {
             state = self.journal.state();
             all = references(asked.query, &state.catalog);
         }
@@ -133,6 +140,10 @@ impl Engine {
             if let Some(source) = state.catalog.source(name) {
                 topics.insert(source.topic.name.clone());
                 sources.push(Named::Declared(Arc::clone(source)));
+                continue;
+            }
+            if let Some(table) = SystemTable::named(name).filter(|_| asked.is_postgres) {
+                sources.push(Named::System(table));
                 continue;
             }
             let Some((topic, warning)) = self.topic_of(name, text, asked.actor).await? else {
@@ -173,6 +184,11 @@ impl Engine {
                     origins.push(Origin::Declared(source));
                     continue;
                 }
+                Named::System(table) => {
+                    inputs.push(table.input());
+                    origins.push(Origin::System(table));
+                    continue;
+                }
             };
             let snapshot =
                 self.current_snapshot(asked, (&topic, filter.as_ref()), Consistency::Complete, &mut warnings);
@@ -196,12 +212,13 @@ impl Engine {
         }
         let (state, query, purpose) =
             (self.journal.state(), asked.query.clone(), Purpose::Pull { now_ms: asked.now_ms });
+        let allows_repeated_names = asked.is_postgres;
         let plan = move || {
             let plan = relational::plan(&query, &inputs, &state.catalog, purpose, &state.functions);
             let plan = plan.map_err(|error| Fault::statement(format!("{error}{hints}")))?;
             warnings.extend(plan.mistakes(&state.functions));
             let program = Arc::new(Program::new(&plan, inputs.len(), &state.functions, settings.properties())?);
-            Ok(Planned { plan, program, inputs, origins, warnings, spellings })
+            Ok(Planned { plan, program, inputs, origins, warnings, spellings, allows_repeated_names })
         };
         task::blocking("query planning", plan).await
     }

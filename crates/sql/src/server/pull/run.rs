@@ -27,6 +27,7 @@ use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::rest::{End, Item};
 use crate::server::{access, waiting};
+use crate::topology::Row;
 
 /// How long a scan may hold a thread of the blocking pool.
 const TIME_SLICE: Duration = Duration::from_millis(100);
@@ -102,6 +103,8 @@ struct Work {
     /// The current scan, with the index of its input.
     scan: Option<(usize, Scan)>,
     input: VecDeque<Input>,
+    /// The remaining rows of a system table, with the index of its input.
+    rows: (usize, VecDeque<Row>),
     /// Of the records in `input`.
     decoded: Decoded,
     read: u64,
@@ -135,7 +138,10 @@ impl Work {
     /// Processes one record or table row. Returns the number of steps that this counts as, or `None` without input.
     #[inline]
     fn step(&mut self) -> Result<Option<usize>, String> {
-        let (Some((index, scan)), Some(input)) = (&mut self.scan, self.input.front_mut()) else { return Ok(None) };
+        let (Some((index, scan)), Some(input)) = (&mut self.scan, self.input.front_mut()) else {
+            let Some(mut row) = self.rows.1.pop_front() else { return Ok(None) };
+            return self.batch.add(self.rows.0, &mut row).map(|()| Some(1));
+        };
         let (mut cost, mut made_row) = (1, None);
         match input {
             _ if !self.batch.needs_input(*index) => self.input.clear(),
@@ -221,9 +227,24 @@ pub(super) struct Run {
 
 impl Run {
     /// Sends all items but the last. The caller drops the future if the client disconnects.
-    pub(super) async fn serve(mut self, batch: Batch, memory: Memory, inputs: Vec<Prepared>) -> Result<End, Fault> {
-        let (scan, input, decoded, read, conversions) = Default::default();
-        let mut work = Box::new(Work { batch, memory, scan, input, decoded, read, conversions });
+    pub(super) async fn serve(
+        mut self,
+        batch: Batch,
+        memory: Memory,
+        system: Vec<(usize, Vec<Row>)>,
+        inputs: Vec<Prepared>,
+    ) -> Result<End, Fault> {
+        let (scan, input, rows, decoded, read, conversions) = Default::default();
+        let mut work = Box::new(Work { batch, memory, scan, input, rows, decoded, read, conversions });
+        for (index, rows) in system {
+            work.rows = (index, rows.into());
+            while !work.rows.1.is_empty() && work.batch.needs_input(index) {
+                work = self.slice(work, false).await?;
+            }
+            work.rows.1.clear();
+            work = self.settle(work).await?;
+            work.batch.end_input(index);
+        }
         for input in inputs {
             work = Box::pin(self.read(input, work)).await?;
         }

@@ -24,9 +24,8 @@ use crate::relational::{Batch, Reading};
 use crate::scan::{Bounds, Options, Scan};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
-use crate::server::reports::QUERY_FAILED;
 use crate::server::rest::{Item, Rows};
-use crate::topology::view;
+use crate::topology::{Row, view};
 
 pub(super) const WINDOW_EXPIRY: &str = "window_expiry";
 
@@ -90,11 +89,7 @@ impl Engine {
         Box::pin(self.check_valid_now(topic, asked.actor)).await?;
         warnings.extend(Box::pin(self.await_writers(topic, None, consistency, &settings, asked.actor)).await?);
         warnings.extend(Box::pin(self.warnings_of_others(topic, None, asked.login, None)).await);
-        // A view may have stopped during the wait, or on another server.
-        self.check_valid(topic, asked.actor)?;
-        if let Some(failure) = warnings.iter().find(|warning| warning.code == QUERY_FAILED) {
-            return Err(Fault::statement(&failure.message));
-        }
+        self.check_valid_after_wait(topic, asked.actor, warnings)?;
         let selects_partitions = filter.into_iter().flat_map(columns).any(|(_, name)| name == ROWPARTITION);
         Snapshot::take_with(self.admin.cluster(), topic, self.budget.memory(), selects_partitions).await
     }
@@ -185,7 +180,7 @@ impl Engine {
     ) -> Result<Vec<Prepared>, Fault> {
         let mut inputs = Vec::new();
         for index in 0..planned.inputs.len() {
-            if planned.plan.reads(index) {
+            if planned.plan.reads(index) && !matches!(planned.origins[index], Origin::System(_)) {
                 inputs.push(Box::pin(self.prepare_input(asked, planned, index)).await?);
             }
         }
@@ -198,7 +193,7 @@ impl Engine {
         self: &Arc<Self>,
         asked: Asked<'_>,
         planned: Planned,
-        inputs: Vec<Prepared>,
+        (system, inputs): (Vec<(usize, Vec<Row>)>, Vec<Prepared>),
         mut admission: Admission,
     ) -> Result<Rows, Fault> {
         let memory = self.query_memory(&self.settings(asked.session))?;
@@ -220,7 +215,7 @@ impl Engine {
             skipped: Default::default(),
             reported: Instant::now(),
         };
-        let serve = Box::pin(run.serve(Batch::new(&planned.plan, planned.program), memory, inputs));
+        let serve = Box::pin(run.serve(Batch::new(&planned.plan, planned.program), memory, system, inputs));
         task::spawn("scan", async move {
             let outcome = tokio::select! {
                 biased;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ottla_client::rights::Actor;
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time::{self, Instant};
 use ottla_http::{Counted, Memory};
@@ -95,7 +96,7 @@ impl Engine {
         asked: Asked<'_>,
     ) -> Result<(Found, Vec<String>), Fault> {
         if let Some(partitions) = requested_partitions(asked.session, &running.query)? {
-            return Ok((self.requested(running, wanted, &partitions).await?, Vec::new()));
+            return Ok((self.requested(running, wanted, &partitions, asked.actor).await?, Vec::new()));
         }
         let (began, mut pause) = (Instant::now(), PAUSE);
         loop {
@@ -136,6 +137,7 @@ impl Engine {
         running: &Running,
         wanted: &Arc<Wanted>,
         partitions: &BTreeSet<i32>,
+        actor: &Actor,
     ) -> Result<Found, Fault> {
         let found = read(running, Arc::clone(wanted), Some(partitions)).await?;
         let missing = partitions - &found.partitions;
@@ -145,7 +147,7 @@ impl Engine {
         Err(unreadable(unavailable(
             &running.query.plan.id,
             &missing,
-            &[(&self.config.host(), &QueryReport::of(running))],
+            &[(&self.config.host(), &QueryReport::of(running, self.may_read_sources(&running.query.plan.id, actor)))],
         )))
     }
 
@@ -176,7 +178,8 @@ impl Engine {
         }
         let (id, host) = (&running.query.plan.id, self.config.host());
         let others = needs_reports.then(|| self.recent_reports(asked.login));
-        let own = (needs_reports && self.journal.state().sees_query(asked.actor, id)).then(|| QueryReport::of(running));
+        let own = (needs_reports && self.journal.state().sees_query(asked.actor, id))
+            .then(|| QueryReport::of(running, self.may_read_sources(id, asked.actor)));
         let mut reports = Vec::from_iter(own.iter().map(|report| (host.as_str(), report)));
         reports.extend(others.iter().flatten().filter_map(|(host, queries)| Some((host.as_str(), queries.get(id)?))));
         let (routes, missing) = routes(running, &host, &remote, &reports);

@@ -114,16 +114,13 @@ async fn source(
     Ok(with_view_flag(description, source))
 }
 
-/// Its columns are those that its query has now, so it takes the permissions of that query.
 async fn plain_view(
     engine: &Arc<Engine>,
     view: &PlainView,
     is_extended: bool,
     request: &Request,
 ) -> Result<Json, Fault> {
-    let asked = Asked::without_client(&view.query, &request.session, &request.actor);
-    let mut columns = engine.result_columns(asked).await?;
-    columns.iter_mut().zip(&view.columns).for_each(|(column, name)| column.field.name.clone_from(name));
+    let columns = engine.view_columns(view, &request.session, &request.actor).await?;
     Ok(json!({
         "name": view.name, "windowType": null, "readQueries": [], "writeQueries": [], "fields": fields(&columns),
         "type": "VIEW", "timestamp": "", "statistics": "", "errorStats": "", "extended": is_extended, "keyFormat": "",

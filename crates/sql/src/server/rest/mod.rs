@@ -12,27 +12,23 @@ mod preparation;
 mod protobuf;
 mod query;
 mod select;
-mod statements;
+pub(super) mod statements;
 mod value;
 mod websocket;
 mod worker;
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use form::{Form, PARTITIONS_CONFIRMED, WITH_DIAGNOSTICS};
 use ottla_audit::Action;
 use ottla_client::rights::Actor;
-use ottla_env::{task, time};
+use ottla_env::time;
 use ottla_http::{
-    Api, Auditor, Caller, Groups, Handler, Incoming, Method, Reply, Request, StatusCode, header, header_text,
-    preflight, read_body, reply, respond, stream,
+    Api, Auditor, Caller, Groups, Incoming, Method, Reply, Request, StatusCode, header, header_text, read_body, reply,
+    stream,
 };
-use ottla_journal::Keeper;
-use ottla_metrics::Exposition;
-use parking_lot::Mutex;
 pub(crate) use query::{End, Item, Rows};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -40,8 +36,7 @@ use serde_json::{Value as Json, json};
 use super::access;
 use super::engine::{Engine, Session};
 use super::fault::Fault;
-use super::metastore::Metastore;
-use super::{metrics, print, session};
+use super::{print, session};
 use select::Selected;
 
 /// Most bytes of a request's body: more than the parser takes.
@@ -55,8 +50,6 @@ pub(super) const OPEN_PATHS: [&str; 3] = ["/healthcheck", "/v1/metadata", "/v1/m
 /// The HTTP addresses of a server, as clients of ksqlDB know them.
 pub(crate) struct Rest {
     engine: Arc<Engine>,
-    /// Taken by the task that runs it.
-    keeper: Mutex<Option<Keeper<Metastore>>>,
 }
 
 /// The body of a request with statements.
@@ -88,6 +81,13 @@ fn session(properties: Option<BTreeMap<String, Json>>) -> Result<Session, Fault>
     Ok(properties)
 }
 
+/// A client with its permissions. Its use of topics goes to the audit log.
+pub(super) fn user_of(engine: &Engine, caller: &Caller, groups: Arc<[String]>, auditor: Auditor) -> Actor {
+    Actor::new(engine.rights.as_ref(), caller.client())
+        .with_groups(groups)
+        .with_recorder(Arc::new(audit::TopicUse(auditor)))
+}
+
 /// The header `Authorization`.
 fn login<B>(request: &Request<B>) -> Option<String> {
     header_text(request, header::AUTHORIZATION).map(str::to_owned)
@@ -106,12 +106,8 @@ impl Body {
 }
 
 impl Rest {
-    pub(crate) fn new(engine: Arc<Engine>, keeper: Keeper<Metastore>) -> Self {
-        Self { engine, keeper: Mutex::new(Some(keeper)) }
-    }
-
-    pub(crate) fn engine(&self) -> &Arc<Engine> {
-        &self.engine
+    pub(crate) fn new(engine: Arc<Engine>) -> Self {
+        Self { engine }
     }
 
     async fn info(&self) -> Result<Json, Fault> {
@@ -140,9 +136,7 @@ impl Rest {
 
     /// The user of a request.
     fn actor<B>(&self, request: &Request<B>) -> Actor {
-        Actor::new(self.engine.rights.as_ref(), Caller::of(request).client())
-            .with_groups(Groups::of(request))
-            .with_recorder(Arc::new(audit::TopicUse(Auditor::of(request))))
+        user_of(&self.engine, &Caller::of(request), Groups::of(request), Auditor::of(request))
     }
 
     async fn ksql(&self, request: Request<Incoming>) -> Result<Json, Fault> {
@@ -303,30 +297,5 @@ impl Api for Rest {
             }
             _ => Err(Fault::new(40400, "Not Found")),
         }
-    }
-}
-
-impl Handler for Rest {
-    const NAME: Option<&'static str> = Some("SQL server");
-
-    fn metrics(&self, out: &mut Exposition) {
-        metrics::write(&self.engine, out);
-    }
-
-    async fn run(&self) {
-        if let Some(keeper) = self.keeper.lock().take() {
-            task::spawn("command topic", keeper.run());
-        }
-        self.engine.run().await;
-        // The server ends when it is told so.
-        std::future::pending().await
-    }
-
-    async fn handle(&self, _: IpAddr, request: Request<Incoming>) -> Reply {
-        respond(self, request).await
-    }
-
-    fn preflight(&self, request: &Request<Incoming>) -> Option<Reply> {
-        preflight(self, request)
     }
 }

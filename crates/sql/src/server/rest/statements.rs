@@ -32,17 +32,17 @@ const MAX_VARIABLES: usize = 4 << 20;
 
 /// What holds for the statements of a request.
 #[derive(Debug)]
-pub(super) struct Request {
-    pub(super) session: Session,
-    pub(super) variables: Variables,
+pub(in crate::server) struct Request {
+    pub(in crate::server) session: Session,
+    pub(in crate::server) variables: Variables,
     /// The header `Authorization`.
-    pub(super) login: Option<String>,
+    pub(in crate::server) login: Option<String>,
     /// The user.
-    pub(super) actor: Actor,
+    pub(in crate::server) actor: Actor,
 }
 
 /// Runs the statements of a request. `SET` and `DEFINE` hold until its end.
-pub(super) async fn run(
+pub(in crate::server) async fn run(
     engine: &Arc<Engine>,
     text: &str,
     mut request: Request,
