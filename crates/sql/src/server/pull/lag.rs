@@ -72,7 +72,8 @@ impl Engine {
         Some(stopped_warning(&state, id, status, actor))
     }
 
-    /// Refuses to read a topic that depends on a view which has the rows of a deleted topic, or has stopped at a record.
+    /// Refuses to read a topic that depends on a view which has the rows of a deleted topic, or has stopped at a
+    /// record.
     pub(in crate::server) fn check_valid(&self, topic: &str, actor: &Actor) -> Result<(), Fault> {
         for id in self.queries.upstream.of(&self.journal.state(), topic).iter() {
             let Some(running) = self.queries.get(id) else { continue };
