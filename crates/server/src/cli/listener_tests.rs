@@ -95,6 +95,14 @@ const LISTENERS: &[Listener] = &[
         acts_as: "the user, or the node if authentication is not configured; persistent queries run as the node",
     },
     Listener {
+        serves: "PostgreSQL clients of SQL",
+        property: Some("ottla.sql.postgres.listener"),
+        commands: &[],
+        opened_in: &["node/src/sql.rs"],
+        admits: "as above; a password requires TLS or loopback",
+        acts_as: "as above",
+    },
+    Listener {
         serves: "standalone schema registry, REST proxy and SQL server",
         property: None,
         commands: &["schema-registry", "rest-proxy", "sql-server"],
