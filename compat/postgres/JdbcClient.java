@@ -28,6 +28,19 @@ void main(String[] arguments) throws SQLException {
             }
         }
 
+        // The driver remembers the type of a named statement's column, and must not decode another one with it.
+        try (Statement statement = connection.createStatement();
+            PreparedStatement query = connection.prepareStatement("SELECT n FROM changing WHERE ? > TIME '01:00'")) {
+            query.setTime(1, Time.valueOf("09:26:53"));
+            for (String value : List.of("7::BIGINT", "7.5::FLOAT8")) {
+                statement.execute("CREATE VIEW changing AS SELECT " + value + " AS n");
+                for (int round = 0; round < 8; round++) {
+                    print(query.executeQuery(), "n");
+                }
+                statement.execute("DROP VIEW changing");
+            }
+        }
+
         connection.setAutoCommit(false);
         connection.setReadOnly(true);
         try (Statement statement = connection.createStatement()) {

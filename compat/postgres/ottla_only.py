@@ -1,11 +1,13 @@
 """What Ottla does differently from PostgreSQL on purpose."""
 
+import json
 from functools import partial
 from pathlib import Path
 
 import psycopg
 from launcher import Failure, free_port, run
 from launcher.sql import SqlServer
+from psycopg.rows import dict_row
 
 from .python_clients import state
 from .servers import Servers
@@ -13,6 +15,7 @@ from .servers import Servers
 REFUSED = [
     *["INSERT INTO items (id) VALUES (4)", "DELETE FROM items", "COPY items FROM STDIN", "COPY items TO '/tmp/items'"],
     *["BEGIN ISOLATION LEVEL REPEATABLE READ", "SET TIME ZONE 'Europe/Oslo'", "SELECT * FROM items EMIT CHANGES"],
+    *["SELECT '{}'::JSONB = '{ }'::JSONB", "SELECT name::UUID FROM items", "SELECT STRUCT(a := 1)::TEXT"],
 ]
 
 
@@ -31,11 +34,17 @@ def refusals(servers: Servers, _: Path) -> None:
 def topics(servers: Servers, _: Path) -> None:
     """Nested values are JSON, warnings are notices, and a prepared statement notices other columns."""
     produce = partial(run, *servers.node.command("produce", "nested-events"))
-    produce(stdin='{"n":1,"user":{"name":"a","ids":[[1]]}}\n')
+    user = {"firstName": "a", "ids": [[1]], "at": "2026-01-01T08:00:00+00:00"}
+    produce(stdin=json.dumps({"n": 1, "user": user, "id": 2, "ID": 3}))
     with psycopg.connect(servers.ottla, autocommit=True) as connection:
         codes: list[str] = []
         connection.add_notice_handler(lambda notice: codes.append(str(notice.message_primary).split()[-1]))
-        expect(connection.execute('SELECT * FROM "nested-events"').fetchall(), [(1, {"name": "a", "ids": [[1]]})])
+        rows = connection.cursor(row_factory=dict_row).execute('SELECT * FROM "nested-events"').fetchall()
+        expect(rows, [{"n": 1, "user": user, "id": 2, "ID": 3}])
+        expect(connection.execute("""SELECT "user"::JSONB->>'firstName' FROM "nested-events" """).fetchall(), [("a",)])
+        text = """('{"a":"x\\u0000"}'->>'a')"""
+        expect(state(partial(connection.execute, f"SELECT {text}")), "22021")
+        expect(connection.execute(rf"SELECT REGEXP_REPLACE({text}, '\x00', '', 'g')").fetchall(), [("x",)])
         connection.pgconn.prepare(b"s", b'SELECT n FROM "nested-events"')
         connection.pgconn.describe_prepared(b"s")
         produce(stdin='{"n":0.5}\n{broken\n')

@@ -1,12 +1,15 @@
 """What psycopg, asyncpg and SQLAlchemy get from a server. Each function yields results that both must share."""
 
 import asyncio
+import select
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
 from typing import Any
+from uuid import UUID
 
 import asyncpg
 import pandas as pd
@@ -35,6 +38,8 @@ CONDITIONS: list[tuple[str, list[Any]]] = [
     ("active = %s AND weight < %s", [True, 0.5]),
     ("%s = ANY (tags)", ["a b"]),
     ("name = ANY (%s)", [["", "x"]]),
+    ("POWER(4, %s) = id AND ROUND(%s, 2) = 1.56", [0.5, Decimal("1.555")]),
+    ("TIMESTAMP '2026-03-14' + %s::INTERVAL < made - %s * INTERVAL '1 hour'", [timedelta(hours=7), 1.5]),
     ("id > 0 GROUP BY id HAVING COUNT(*) >= %s", [1]),
 ]
 NAMES = """SELECT COUNT(*), 1 + 1, MAX(id)::TEXT, 1 AS "Mixed", 2 AS "UPPER", 3 AS "lower", 4 AS select, COUNT(*),
@@ -55,12 +60,15 @@ QUERIES = [
         numeric_precision::INT, numeric_scale::INT, udt_name::TEXT FROM information_schema.columns
         WHERE table_schema = 'public' AND table_name <> 'totals' ORDER BY 1, 3""",
     "SHOW TRANSACTION ISOLATION LEVEL",
+    "SHOW transaction_read_only",
+    """SELECT ('{"a": [1]}'::JSONB)->'a'->>0 AS a, 'ABCDEF00000000000000000000000001'::UUID::TEXT AS b""",
 ]
 ERRORS = [
     *["SELEC 1", "SELECT * FROM nothing", "SELECT nothing FROM items", "SELECT nothing(1)", "SELECT $1"],
     *["SELECT 1 / (id - 2) FROM items", "SELECT 2147483647 + id FROM items", "SELECT 'x'::INT", "SELECT 'x'::DATE"],
     *["SELECT id, COUNT(*) FROM events, items", "SELECT id FROM items a, items b", "CREATE VIEW cheap AS SELECT 1"],
     *["SHOW nothing", "SET statement_timeout = 'soon'", "FETCH 1 FROM nothing", "SAVEPOINT a"],
+    "SELECT 'x'::UUID",
     f"SET statement_timeout = 200; {SLOW}",
 ]
 
@@ -85,6 +93,8 @@ def psycopg_results(url: str) -> Results:
         for condition, values in CONDITIONS:
             query = f"SELECT id FROM items WHERE {condition} ORDER BY id LIMIT %s"
             yield query, [connection.execute(query, [*values, limit], prepare=True).fetchall() for limit in (1, None)]
+        query = "SELECT %t::TEXT, %b::TEXT, '00000000-0000-0000-0000-0000000000ff' = ANY (%t)"
+        yield connection.execute(query, [UUID(int=255), UUID(int=255), [UUID(int=255), None]]).fetchall()
         for options in ["", "(FORMAT csv, HEADER)", "WITH CSV DELIMITER ';' NULL 'x' FORCE QUOTE *", "(FORMAT binary)"]:
             with connection.cursor().copy(f"COPY ({ITEMS}) TO STDOUT {options}") as copy:
                 yield b"".join(copy)
@@ -122,6 +132,10 @@ def psycopg_sessions(url: str) -> Results:
         with connection.cursor("named") as cursor:
             cursor.execute("SELECT seq FROM events WHERE seq >= %s ORDER BY seq", [10])
             yield cursor.fetchmany(3), cursor.fetchone(), len(cursor.fetchall()), cursor.fetchall()
+    with closing(psycopg.connect(url, options="-c idle_in_transaction_session_timeout=500")) as connection:
+        connection.execute("SELECT 1")
+        select.select([connection.fileno()], [], [], 60)
+        yield state(partial(connection.execute, "SELECT 1"))
 
 
 async def asyncpg_list(url: str) -> list[object]:
@@ -133,7 +147,14 @@ async def asyncpg_list(url: str) -> list[object]:
         results.append((numbered, statement.get_parameters(), await statement.fetch(*values)))
     async with connection.transaction():
         results.append([row[0] async for row in connection.cursor("SELECT seq FROM events ORDER BY 1", prefetch=700)])
+    # The driver prepares the query again after each change of its columns.
+    for columns in ["1 AS a, 2 AS b", "2 AS b, 1 AS a", "2.5 AS b, 1 AS a"]:
+        await connection.execute(f"CREATE VIEW changing AS SELECT {columns}")
+        results.append(dict(await connection.fetchrow("SELECT * FROM changing")))
+        await connection.execute("DROP VIEW changing")
     await connection.close()
+    async with asyncpg.create_pool(url, min_size=1, max_size=1) as pool:
+        results.append([await pool.fetchval("SELECT 1") for _ in range(2)])
     return results
 
 

@@ -158,7 +158,7 @@ impl SqlType {
     }
 
     /// The same type with other names for the fields of its structs.
-    pub(crate) fn with_field_names(&self, rename: fn(&str) -> String) -> Self {
+    pub(crate) fn with_field_names(&self, rename: &dyn Fn(&str) -> String) -> Self {
         match self {
             Self::Array(element) => Self::array(element.with_field_names(rename)),
             Self::Map(key, value) => Self::map(key.with_field_names(rename), value.with_field_names(rename)),

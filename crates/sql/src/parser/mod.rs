@@ -32,8 +32,8 @@ use std::collections::BTreeMap;
 pub use error::{Cause, ParseError};
 pub(crate) use name_hints::unknown_column_hint;
 pub(crate) use postgres::{
-    Command, CopyFormat, CopyOptions, Dialect, Found, INFORMATION_SCHEMA, Modes, PG_CATALOG, PUBLIC, parameter_index,
-    parse_command, presented,
+    Command, CopyFormat, CopyOptions, Dialect, Found, INFORMATION_SCHEMA, Modes, PG_CATALOG, PUBLIC, UNNAMED,
+    parameter_index, parse_command, presented, presented_among,
 };
 pub(crate) use types::hides_built_in_type;
 pub use words::{Name, is_reserved};

@@ -142,6 +142,9 @@ impl Parser<'_> {
         if let Some(cast) = self.object_cast(&value, start)? {
             return Ok(cast);
         }
+        if let Some(cast) = self.cast_without_type(&value)? {
+            return Ok(cast);
+        }
         if self.is(0, "INTERVAL") && !self.types.contains_key("INTERVAL") {
             self.advance();
             return Ok(call("TO_INTERVAL", [value]));

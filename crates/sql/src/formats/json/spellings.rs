@@ -18,6 +18,11 @@ impl FieldSpellings {
         }
     }
 
+    /// The spelling of a field that has one.
+    pub(crate) fn get(&self, upper: &str) -> Option<&str> {
+        self.0.get(upper)?.as_deref()
+    }
+
     /// An object with a member for each field that has one spelling.
     pub(crate) fn to_json(&self) -> serde_json::Value {
         self.0.iter().filter_map(|(upper, spelling)| Some((upper.as_str(), spelling.as_deref()?))).collect()

@@ -8,15 +8,12 @@ use crate::ast::{Expression, Parsed, StandardQuery, Statement};
 use crate::types::SqlType;
 
 /// PostgreSQL's types that the catalog queries of its clients name.
-const TYPES: [(&str, SqlType); 8] = [
+const TYPES: [(&str, SqlType); 5] = [
     ("OID", SqlType::Integer),
     ("XID", SqlType::Integer),
     ("NAME", SqlType::String),
     ("BPCHAR", SqlType::String),
     ("char", SqlType::String),
-    ("JSON", SqlType::String),
-    ("JSONB", SqlType::String),
-    ("UUID", SqlType::String),
 ];
 
 const ROW_WRITES: [&str; 5] = ["INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"];

@@ -9,13 +9,15 @@ mod copy;
 pub(crate) use command::{Command, Modes, parse_command};
 pub(crate) use copy::{CopyFormat, CopyOptions};
 
+use uuid::Uuid;
+
 use super::lexer::Kind;
 use super::literal::unquoted;
 use super::words::Name;
 use super::{ParseError, Parser, Result, Variables};
 use crate::ast::Expression;
 use crate::ast::relational::{Alias, Table};
-use crate::types::SqlType;
+use crate::types::{Field, SqlType};
 use crate::value::Value;
 
 /// The schema of all streams, tables, views and topics.
@@ -23,7 +25,7 @@ pub(crate) const PUBLIC: &str = "public";
 pub(crate) const PG_CATALOG: &str = "pg_catalog";
 pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
 /// The name of a result column that has none.
-const UNNAMED: &str = "?column?";
+pub(crate) const UNNAMED: &str = "?column?";
 /// The protocol counts parameters in 16 bits.
 const MAX_PARAMETERS: usize = 65_535;
 const MAX_PARAMETER_BYTES: usize = 16 << 20;
@@ -79,6 +81,12 @@ pub(crate) fn parameter_index(expression: &Expression) -> Option<usize> {
 pub(crate) fn presented(name: &str) -> String {
     let lower = name.to_lowercase();
     if lower.to_uppercase() == name { lower } else { name.to_owned() }
+}
+
+/// The [presented] name of one of some fields. It keeps its case if another field has the name in lower case.
+pub(crate) fn presented_among<'f>(name: &str, mut fields: impl Iterator<Item = &'f Field>) -> String {
+    let lower = presented(name);
+    if lower != name && fields.any(|field| field.name == lower) { name.to_owned() } else { lower }
 }
 
 impl Parser<'_> {
@@ -254,6 +262,29 @@ impl Parser<'_> {
         }
     }
 
+    /// A cast to `json`, `jsonb` or `uuid`, which the engine lacks. It is accepted where their absence changes no result.
+    pub(super) fn cast_without_type(&mut self, value: &Expression) -> Result<Option<Expression>> {
+        let is_next = |name: &&str| self.postgres.is_some() && self.is(0, name) && !self.types.contains_key(*name);
+        let Some(name) = ["JSON", "JSONB", "UUID"].into_iter().find(is_next) else { return Ok(None) };
+        let after = (1..).find(|ahead| !self.is(*ahead, ")")).unwrap_or(1);
+        let cast = match (name, value.uncast()) {
+            _ if self.is(1, "[") => return Err(self.invalid(format!("An array of {name} is not supported"))),
+            ("JSON", _) => value.clone(),
+            ("JSONB", _) if self.is(after, "->") => value.clone(),
+            ("JSONB", _) => return Err(self.invalid("JSONB is not supported, except before -> or ->>. Use JSON")),
+            (_, Expression::Literal(Value::String(text))) => {
+                let uuid = Uuid::try_parse(text).map_err(|_| self.invalid("The text is not a valid UUID"))?;
+                Expression::Literal(Value::string(uuid.to_string()))
+            }
+            (_, operand) if *operand == Expression::Literal(Value::Null) || parameter_index(operand).is_some() => {
+                value.clone()
+            }
+            _ => return Err(self.invalid("A cast of a column to UUID is not supported. Compare its text")),
+        };
+        self.advance();
+        Ok(Some(cast))
+    }
+
     fn system_oid(&self, name: &str) -> Option<i32> {
         let dialect = self.postgres.as_ref()?.dialect;
         dialect.system_table(name).or_else(|| dialect.system_table(&format!("{PG_CATALOG}.{name}")))
@@ -298,6 +329,8 @@ impl Parser<'_> {
             (Expression::Subquery(subquery), []) if let Some(name) = subquery.query.first_name() => return Some(name),
             (Expression::Literal(_), [only]) if ["TRUE", "FALSE", "NULL"].contains(&&*only.to_uppercase()) => UNNAMED,
             (_, [only] | [_, ".", only]) if super::lexer::is_word(only) => only,
+            // The value of a parameter is a cast.
+            _ if tokens.iter().all(|token| token.starts_with(['$', '(', ')'])) => UNNAMED,
             (Expression::Call { name, .. }, _) if name == "TO_INTERVAL" => "INTERVAL",
             _ if let Expression::Cast(_, sql_type) = expression => sql_type.name_in_postgres(),
             _ => UNNAMED,

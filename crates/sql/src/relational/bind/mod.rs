@@ -57,6 +57,8 @@ pub(crate) enum Purpose {
     /// A pull query, with the value of `NOW()`.
     Pull {
         now_ms: i64,
+        /// Whether its client sees structs and maps as JSON.
+        has_json: bool,
     },
 }
 

@@ -2,6 +2,7 @@
 
 use super::aggregates::normalized;
 use super::group::GROUPING;
+use super::symbols::has_part;
 use super::{Binder, MAX_TERMS, Purpose};
 use crate::ast::relational::{AggregateCall, Window};
 use crate::ast::{Expression, Operator, SortOrder};
@@ -12,6 +13,7 @@ use crate::parser::parameter_index;
 use crate::planner::{column, convert_magic_times, is_volatile, rewrite, try_rewrite, visit};
 use crate::relational::clock::current_time;
 use crate::relational::{Result, refuse};
+use crate::time::Interval;
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -173,6 +175,11 @@ impl Binder<'_> {
             _ if let Some(index) = parameter_index(part) => Ok(Some(self.placeholder(index))),
             Expression::Column { source, name } => self.column(source.as_deref(), name, context).map(Some),
             Expression::Lambda { parameters, body } => self.lambda(parameters, body, context).map(Some),
+            Expression::Cast(value, SqlType::String)
+                if matches!(self.purpose, Purpose::Pull { has_json: true, .. }) =>
+            {
+                self.text_cast(value, context).map(Some)
+            }
             Expression::Over(over) => self.window_call(over, context).map(Some),
             Expression::Aggregate(call) => self.aggregate(call, context).map(Some),
             Expression::Call { name, arguments } if name == GROUPING || self.symbols.functions.is_aggregate(name) => {
@@ -195,6 +202,19 @@ impl Binder<'_> {
             }
             _ => Ok(None),
         })
+    }
+
+    /// The text of a struct or a map is not its JSON.
+    fn text_cast(&mut self, value: &Expression, context: Context<'_>) -> Result<Expression> {
+        let value = self.resolve_part(value, context)?;
+        let is_json =
+            |part: &SqlType| matches!(part, SqlType::Struct(_) | SqlType::Map(..)) && !Interval::is_type(part);
+        match self.symbols.type_of(&value) {
+            Ok(Some(own)) if has_part(&own, &is_json) => {
+                refuse("A cast of a struct or a map to text is not supported. Use TO_JSON_STRING.")
+            }
+            _ => Ok(Expression::Cast(Box::new(value), SqlType::String)),
+        }
     }
 
     pub(super) fn count_terms(&mut self, expression: &Expression) -> Result<()> {
@@ -239,7 +259,7 @@ impl Binder<'_> {
     /// A view computes a row again to retract it, so its functions cannot depend on when they are called.
     fn volatile(&self, name: &str) -> Result<Option<Expression>> {
         match (self.purpose, current_time(name, 0).is_some()) {
-            (Purpose::Pull { now_ms }, _) => Ok(current_time(name, now_ms)),
+            (Purpose::Pull { now_ms, .. }, _) => Ok(current_time(name, now_ms)),
             (Purpose::View, true) => refuse(format!(
                 "{name} is not supported in a materialized view, which changes only with its input. Group by TUMBLE or \
                  HOP, and use {name} in the queries that read the view."

@@ -5,11 +5,14 @@ use super::names::Context;
 use crate::ast::{Expression, Operator};
 use crate::parser::parameter_index;
 use crate::planner::{rewrite, visit};
+use crate::time::{Interval, Span};
 use crate::types::SqlType;
 use crate::value::Value;
 
-/// The types that are tried for the argument of a function, in this order.
-const ARGUMENT_TYPES: [SqlType; 4] = [SqlType::String, SqlType::Integer, SqlType::Double, SqlType::TimestampTz];
+/// The types that are tried for the argument of a function, in this order. A driver would truncate a fraction to fit
+/// an integer.
+const ARGUMENT_TYPES: [SqlType; 5] =
+    [SqlType::String, SqlType::Double, SqlType::Numeric, SqlType::Integer, SqlType::TimestampTz];
 
 fn null(sql_type: SqlType) -> Expression {
     Expression::Cast(Box::new(Expression::Literal(Value::Null)), sql_type)
@@ -36,7 +39,14 @@ impl Binder<'_> {
                 | Expression::Like { value: left, pattern: right, .. } => {
                     self.assign([&**left, right], |_| Some(SqlType::String));
                 }
-                Expression::Binary { left, right, .. } => self.unify(&[left, right], context),
+                Expression::Binary { operator, left, right } => self.assign([&**left, right], |binder| {
+                    let other = [left, right].into_iter().find_map(|one| binder.operand_type(one, context))?;
+                    Some(match operator {
+                        Operator::Multiply | Operator::Divide if Interval::is_type(&other) => SqlType::Double,
+                        Operator::Add if other.is_timestamp() => Span::sql_type(),
+                        _ => other,
+                    })
+                }),
                 Expression::Between { value, low, high } => self.unify(&[value, low, high], context),
                 Expression::In { value, list } => {
                     self.unify(&Vec::from_iter([&**value].into_iter().chain(list)), context)
@@ -96,7 +106,15 @@ impl Binder<'_> {
 
     fn try_types(&mut self, argument: &Expression, call: &Expression, context: Context<'_>) {
         let Some(index) = self.untyped(argument) else { return };
-        for sql_type in ARGUMENT_TYPES {
+        let preferred = match call {
+            Expression::Call { name, arguments } => match (name.as_str(), arguments.len()) {
+                ("TO_INTERVAL", 1) => Some(Span::sql_type()),
+                ("ROUND" | "TRUNC", 2) => Some(SqlType::Numeric),
+                _ => None,
+            },
+            _ => None,
+        };
+        for sql_type in preferred.into_iter().chain(ARGUMENT_TYPES) {
             self.parameters.insert(index, sql_type);
             if self.operand_type(call, context).is_some() {
                 return;

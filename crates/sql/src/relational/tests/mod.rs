@@ -19,7 +19,7 @@ const SOURCES: &str = "
     CREATE STREAM s (k INT, v INT, ts BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', TIMESTAMP='ts');
     CREATE STREAM r (k INT, v INT, ts BIGINT) WITH (KAFKA_TOPIC='r', VALUE_FORMAT='JSON', TIMESTAMP='ts');
     CREATE TABLE t (id INT PRIMARY KEY, k INT, v INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
-const PULL: Purpose = Purpose::Pull { now_ms: 0 };
+const PULL: Purpose = Purpose::Pull { now_ms: 0, has_json: false };
 
 static FUNCTIONS: LazyLock<Registry> = LazyLock::new(|| Registry::standard().unwrap());
 static CATALOG: LazyLock<Catalog> = LazyLock::new(|| {

@@ -18,6 +18,9 @@ const CONNECTION_FAILURE: &str = "08006";
 const DATA_EXCEPTION: &str = "22000";
 const SYSTEM_ERROR: &str = "58000";
 
+/// The message for a prepared statement whose columns have changed.
+pub(super) const CHANGED_COLUMNS: &str = "cached plan must not change result type";
+
 /// The engine's errors have no codes. These phrases refine the class of an error to the codes that programs test for.
 const PHRASES: [(&str, &str); 18] = [
     ("query was canceled", CANCELED),

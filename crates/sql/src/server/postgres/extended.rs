@@ -6,12 +6,12 @@ use pgwire::messages::extendedquery::{
     Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete, TARGET_TYPE_BYTE_STATEMENT,
 };
 
-use super::error::{LIMIT_EXCEEDED, NOT_SUPPORTED, PROTOCOL_VIOLATION, PgError, Result};
+use super::error::{CHANGED_COLUMNS, LIMIT_EXCEEDED, NOT_SUPPORTED, PROTOCOL_VIOLATION, PgError, Result};
 use super::parameters::Parameter;
 use super::results::{Cursor, ResultColumn};
 use super::session::Session;
 use super::values::is_binary;
-use crate::parser::{Command, Found};
+use crate::parser::{Command, Found, UNNAMED};
 use crate::server::waiting;
 use crate::types::SqlType;
 
@@ -27,7 +27,7 @@ pub(super) struct Prepared {
     parameters: Vec<Parameter>,
     /// `None` if it returns no rows.
     columns: Option<Vec<ResultColumn>>,
-    /// Whether the client knows these columns.
+    /// Whether the client may know these columns. It can remember those of any portal of a named statement.
     is_described: bool,
     _counted: Counted,
 }
@@ -59,11 +59,17 @@ impl Portal {
         }
     }
 
-    /// Refuses columns that the client would decode as other types.
+    /// Refuses columns that the client would decode with other names or types.
     pub(super) fn check(&self, columns: &[ResultColumn]) -> Result<()> {
-        let types = |columns: &[ResultColumn]| Vec::from_iter(columns.iter().map(|column| column.wire.oid()));
-        if self.expected.as_deref().is_some_and(|expected| types(expected) != types(columns)) {
-            return Err(PgError::new(NOT_SUPPORTED, "cached plan must not change result type"));
+        // The value of a parameter can give a name to a column that has none.
+        let is_same = |a: &ResultColumn, b: &ResultColumn| {
+            a.wire.oid() == b.wire.oid() && (a.name == b.name || a.name == UNNAMED || b.name == UNNAMED)
+        };
+        let is_current = |expected: &[ResultColumn]| {
+            expected.len() == columns.len() && expected.iter().zip(columns).all(|(a, b)| is_same(a, b))
+        };
+        if !self.expected.as_deref().is_none_or(is_current) {
+            return Err(PgError::new(NOT_SUPPORTED, CHANGED_COLUMNS));
         }
         match self.formats.len() > 1 && self.formats.len() != columns.len() {
             true => {
@@ -123,7 +129,8 @@ impl Session<'_> {
         }
         let sizes = columns.iter().flatten().map(ResultColumn::bytes).sum::<usize>() + size_of_val(&parameters[..]);
         let _counted = self.count(name.len() + query.len() + sizes)?;
-        self.prepared.insert(name, Prepared { text: query, parameters, columns, is_described: false, _counted });
+        let is_described = !name.is_empty();
+        self.prepared.insert(name, Prepared { text: query, parameters, columns, is_described, _counted });
         self.wire.send(&ParseComplete::new())
     }
 
@@ -137,9 +144,10 @@ impl Session<'_> {
                 format!("The statement requires {} parameters, each with a valid format", prepared.parameters.len());
             return Err(PgError::new(PROTOCOL_VIOLATION, message));
         }
-        let values = prepared.parameters.iter().zip(&bind.parameters).enumerate();
-        let values =
-            values.map(|(index, (parameter, bytes))| parameter.value(bytes.as_deref(), is_binary(formats, index)));
+        let (values, mut digits) = (prepared.parameters.iter().zip(&bind.parameters).enumerate(), 0);
+        let values = values.map(|(index, (parameter, bytes))| {
+            parameter.value(bytes.as_deref(), is_binary(formats, index), &mut digits)
+        });
         let (command, found) = self.parse(&prepared.text, &values.collect::<Result<Vec<_>>>()?)?;
         let portal = Portal {
             counted: self.count_text(&prepared.text, &found)?,

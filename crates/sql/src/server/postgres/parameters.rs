@@ -3,8 +3,9 @@
 use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::BigInt;
 use bytes::Buf as _;
+use uuid::Uuid;
 
-use super::error::{PgError, Result};
+use super::error::{LIMIT_EXCEEDED, PgError, Result};
 use super::values::{EPOCH_DAYS, EPOCH_MICROS, NEGATIVE};
 use crate::ast::Expression;
 use crate::expression::{decimal, standard_text};
@@ -17,6 +18,8 @@ use crate::value::Value;
 const UNKNOWN: u32 = 705;
 /// More groups of four digits than a `NUMERIC` has.
 const MAX_NUMERIC_GROUPS: u16 = 2_000;
+/// For all binary numbers of one message together. Eight bytes can stand for thousands of digits.
+const MAX_DIGITS: u64 = 4 << 20;
 
 /// Without a type, it is like a string literal.
 #[derive(Debug, Clone, Default)]
@@ -78,26 +81,54 @@ impl Parameter {
         }
     }
 
-    pub(super) fn value(&self, bytes: Option<&[u8]>, is_binary: bool) -> Result<Expression> {
+    /// `digits` counts those of the binary numbers in a message.
+    pub(super) fn value(&self, bytes: Option<&[u8]>, is_binary: bool, digits: &mut u64) -> Result<Expression> {
         let Some(bytes) = bytes else { return Ok(self.typed(Expression::Literal(Value::Null))) };
         let (wire, element) = (self.wire(), element_type(self.wire().base.name));
         let text = if is_binary {
-            let value = if wire.is_array { array(bytes, wire.base.name) } else { scalar(bytes, wire.base.name) };
+            let value = if wire.is_array { array } else { scalar }(bytes, wire.base.name, digits);
+            if *digits > MAX_DIGITS {
+                return Err(PgError::new(
+                    LIMIT_EXCEEDED,
+                    format!("Numeric parameters are limited to {MAX_DIGITS} digits"),
+                ));
+            }
             let invalid =
                 || PgError::new("22P03", format!("A binary parameter is not a supported value of {}", wire.base.name));
             standard_text(&value.ok_or_else(invalid)?, &if wire.is_array { SqlType::array(element) } else { element })
         } else {
             let text = str::from_utf8(bytes).map_err(|_| PgError::new("22021", "A parameter is not valid UTF-8"))?;
-            // Drivers append their offset, which PostgreSQL ignores for this type.
-            let local = (element == SqlType::TimestampMicros).then(|| parse_local(text)).flatten();
-            local.map_or_else(|| text.to_owned(), |(local, _)| postgres_timestamp(local))
+            match wire.base.name {
+                "uuid" if wire.is_array => {
+                    let elements =
+                        text.trim_matches(['{', '}']).split_terminator(',').map(|one| one.trim_matches(['"', ' ']));
+                    let elements = elements.map(|one| if one == "NULL" { Ok(one.to_owned()) } else { uuid(one) });
+                    format!("{{{}}}", elements.collect::<Result<Vec<_>>>()?.join(","))
+                }
+                "uuid" => uuid(text)?,
+                // Drivers append their offset, which PostgreSQL ignores for these types.
+                "timestamp" if let Some((local, _)) = parse_local(text) => postgres_timestamp(local),
+                "time"
+                    if !wire.is_array
+                        && let Some((local, _)) = text.split_once(['+', '-']) =>
+                {
+                    local.to_owned()
+                }
+                _ => text.to_owned(),
+            }
         };
         Ok(self.typed(Expression::Literal(Value::string(text))))
     }
 }
 
+/// A UUID is text in its usual form.
+fn uuid(text: &str) -> Result<String> {
+    let invalid = |_| PgError::new("22P02", "A parameter is not a valid UUID");
+    Uuid::try_parse(text).map(|uuid| uuid.to_string()).map_err(invalid)
+}
+
 /// Reads an array with at most one dimension.
-fn array(mut bytes: &[u8], element: &str) -> Option<Value> {
+fn array(mut bytes: &[u8], element: &str, digits: &mut u64) -> Option<Value> {
     let [dimensions, _has_null, _oid] = [(); 3].map(|()| bytes.try_get_i32().ok());
     let [length, _first] = match dimensions? {
         0 => [Some(0); 2],
@@ -105,14 +136,14 @@ fn array(mut bytes: &[u8], element: &str) -> Option<Value> {
         _ => return None,
     };
     let mut next = || match usize::try_from(bytes.try_get_i32().ok()?) {
-        Ok(length) => scalar(bytes.split_off(..length)?, element),
+        Ok(length) => scalar(bytes.split_off(..length)?, element, digits),
         Err(_) => Some(Value::Null),
     };
     let elements = (0..length?).map(|_| next()).collect::<Option<_>>()?;
     bytes.is_empty().then_some(Value::Array(elements))
 }
 
-fn scalar(mut bytes: &[u8], name: &str) -> Option<Value> {
+fn scalar(mut bytes: &[u8], name: &str, digits: &mut u64) -> Option<Value> {
     let value = match name {
         "bool" => Value::Boolean(bytes.try_get_u8().ok()? != 0),
         "int2" => Value::Integer(bytes.try_get_i16().ok()?.into()),
@@ -121,7 +152,7 @@ fn scalar(mut bytes: &[u8], name: &str) -> Option<Value> {
         "oid" => Value::Bigint(bytes.try_get_u32().ok()?.into()),
         "float4" => Value::Double(bytes.try_get_f32().ok()?.into()),
         "float8" => Value::Double(bytes.try_get_f64().ok()?),
-        "numeric" => Value::Decimal(numeric(&mut bytes)?),
+        "numeric" => Value::Decimal(numeric(&mut bytes, digits)?),
         "time" => exact_time(bytes.try_get_i64().ok()?).ok()?,
         "date" => Value::Date(
             bytes.try_get_i32().ok()?.checked_add(EPOCH_DAYS).filter(|days| days.unsigned_abs() < 3_000_000)?,
@@ -132,10 +163,7 @@ fn scalar(mut bytes: &[u8], name: &str) -> Option<Value> {
                 (bytes.try_get_i64().ok()?, bytes.try_get_i32().ok()?, bytes.try_get_i32().ok()?);
             Span { months, days, micros }.to_value()
         }
-        "uuid" => {
-            let hex = format!("{:032x}", bytes.try_get_u128().ok()?);
-            Value::string([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
-        }
+        "uuid" => Value::string(Uuid::from_u128(bytes.try_get_u128().ok()?).to_string()),
         "bytea" => return Some(Value::Bytes(bytes.to_vec().into())),
         "jsonb" => return str::from_utf8(bytes.strip_prefix(&[1])?).ok().map(Value::string),
         _ => return str::from_utf8(bytes).ok().map(Value::string),
@@ -144,9 +172,13 @@ fn scalar(mut bytes: &[u8], name: &str) -> Option<Value> {
 }
 
 /// `None` for NaN and the infinities, which `NUMERIC` lacks.
-fn numeric(bytes: &mut &[u8]) -> Option<BigDecimal> {
+fn numeric(bytes: &mut &[u8], all_digits: &mut u64) -> Option<BigDecimal> {
     let [count, weight, sign, scale] = [(); 4].map(|()| bytes.try_get_u16().ok());
     let (count, weight) = (count.filter(|count| *count <= MAX_NUMERIC_GROUPS)?, i64::from(weight?.cast_signed()));
+    *all_digits += 4 * (u64::from(count) + weight.unsigned_abs()) + u64::from(scale?);
+    if *all_digits > MAX_DIGITS {
+        return None;
+    }
     let digits = (0..count).try_fold(BigInt::ZERO, |digits, _| Some(digits * 10_000 + bytes.try_get_u16().ok()?))?;
     let digits = match sign? {
         0 => digits,
@@ -155,4 +187,17 @@ fn numeric(bytes: &mut &[u8]) -> Option<BigDecimal> {
     };
     let number = decimal::numeric(BigDecimal::new(digits, 4 * (i64::from(count) - weight - 1))).ok()?;
     Some(number.with_scale(scale.filter(|scale| *scale <= 4 * MAX_NUMERIC_GROUPS)?.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_digits_of_binary_numbers_are_limited() {
+        let (parameter, zero) = (Parameter::declared(1700).unwrap(), [0, 0, 0, 0, 0, 0, 0x0f, 0xa0]);
+        let mut digits = MAX_DIGITS - 4_000;
+        assert!(parameter.value(Some(&zero), true, &mut digits).is_ok());
+        assert_eq!(parameter.value(Some(&zero), true, &mut digits).unwrap_err().state, LIMIT_EXCEEDED);
+    }
 }

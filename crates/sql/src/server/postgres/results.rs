@@ -13,12 +13,13 @@ use super::copy;
 use super::error::{PgError, Result};
 use super::extended::{Portal, no_portal};
 use super::session::Session;
-use super::values::{is_binary, write_row};
+use super::values::{has_zero_byte, is_binary, write_row};
 use super::wire::c_string;
 use crate::ast::{Parsed, StandardQuery, Statement};
 use crate::catalog::Column;
+use crate::formats::FieldSpellings;
 use crate::functions::limit;
-use crate::parser::{Command, CopyFormat, CopyOptions, Found, presented};
+use crate::parser::{Command, CopyFormat, CopyOptions, Found, presented, presented_among};
 use crate::server::fault::Fault;
 use crate::server::pull::Asked;
 use crate::server::readers::NO_PLACE;
@@ -57,8 +58,9 @@ pub(super) enum Target<'t> {
 }
 
 impl ResultColumn {
-    fn new(name: String, sql_type: &SqlType) -> Self {
-        Self { name, wire: WireType::of(sql_type), sql_type: sql_type.with_field_names(presented) }
+    fn new(name: String, sql_type: &SqlType, spellings: &FieldSpellings) -> Self {
+        let spelled = |field: &str| spellings.get(field).map_or_else(|| presented(field), str::to_owned);
+        Self { name, wire: WireType::of(sql_type), sql_type: sql_type.with_field_names(&spelled) }
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -66,13 +68,15 @@ impl ResultColumn {
     }
 }
 
-fn result_columns(columns: &[Column], found: &Found) -> Vec<ResultColumn> {
-    let name = |name: &String| if found.upper_aliases.contains(name) { name.clone() } else { presented(name) };
-    columns.iter().map(|Column { field, .. }| ResultColumn::new(name(&field.name), &field.sql_type)).collect()
+fn result_columns(columns: &[Column], found: &Found, spellings: &FieldSpellings) -> Vec<ResultColumn> {
+    let fields = || columns.iter().map(|column| &column.field);
+    let name =
+        |name: &String| if found.upper_aliases.contains(name) { name.clone() } else { presented_among(name, fields()) };
+    fields().map(|field| ResultColumn::new(name(&field.name), &field.sql_type, spellings)).collect()
 }
 
 fn text_column(name: &str) -> Vec<ResultColumn> {
-    vec![ResultColumn::new(name.to_owned(), &SqlType::String)]
+    vec![ResultColumn::new(name.to_owned(), &SqlType::String, &FieldSpellings::default())]
 }
 
 fn is_explain(parsed: &Parsed) -> bool {
@@ -80,6 +84,11 @@ fn is_explain(parsed: &Parsed) -> bool {
 }
 
 impl Cursor {
+    /// Whether its query can still hold memory.
+    pub(super) fn is_running(&self) -> bool {
+        self.needs_end || !self.items.is_closed()
+    }
+
     /// A result with one column of text.
     fn of_lines(name: &str, lines: &[&str]) -> Self {
         let (sender, items) = mpsc::channel(lines.len().max(1));
@@ -126,7 +135,8 @@ impl Session<'_> {
             Command::Select(query) | Command::Declare { query, .. } | Command::Copy(query, _) => {
                 let (columns, parameters) = self.patiently(|| self.engine.describe_pull(self.asked(query))).await?;
                 return Ok((
-                    matches!(command, Command::Select(_)).then(|| result_columns(&columns, found)),
+                    matches!(command, Command::Select(_))
+                        .then(|| result_columns(&columns, found, &FieldSpellings::default())),
                     parameters,
                 ));
             }
@@ -144,7 +154,11 @@ impl Session<'_> {
     pub(super) async fn start_query(&mut self, query: &StandardQuery, found: &Found) -> Result<Cursor> {
         let rows = self.patiently(|| self.engine.pull(self.asked(query))).await?;
         rows.warnings.iter().try_for_each(|warning| self.warn(warning))?;
-        Ok(Cursor { columns: result_columns(&rows.columns, found), items: rows.items, needs_end: rows.id.is_some() })
+        Ok(Cursor {
+            columns: result_columns(&rows.columns, found, &rows.spellings),
+            items: rows.items,
+            needs_end: rows.id.is_some(),
+        })
     }
 
     /// Starts the command of a portal if it returns rows and has not started. Returns its columns.
@@ -223,6 +237,11 @@ impl Session<'_> {
             count += 1;
             limit::writable_row(&row, cursor.columns.iter().map(|column| &column.sql_type))
                 .map_err(PgError::of_query)?;
+            if row.iter().zip(&cursor.columns).any(|(value, column)| has_zero_byte(value, column)) {
+                let message =
+                    r"PostgreSQL's text cannot have a zero byte. Remove it with REGEXP_REPLACE(text, '\x00', '', 'g')";
+                return Err(PgError::new("22021", message));
+            }
             bytes.clear();
             match target {
                 Target::Nowhere => {}

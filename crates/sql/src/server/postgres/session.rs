@@ -14,9 +14,10 @@ use pgwire::messages::startup::ParameterStatus;
 use super::connections::Cancellation;
 use super::error::{CANCELED, NOT_SUPPORTED, PROTOCOL_VIOLATION, PgError, Result};
 use super::extended::{Portal, Prepared};
+use super::results::Cursor;
 use super::settings::{APPLICATION_NAME, Settings};
 use super::startup::EXTENSION;
-use super::wire::{Wire, c_string};
+use super::wire::{STALL_TIMEOUT, Wire, c_string};
 use crate::ast::Expression;
 use crate::catalog::Catalog;
 use crate::parser::{Command, Dialect, Found, parse_command, split};
@@ -135,7 +136,7 @@ impl<'w> Session<'w> {
         // After an error in an extended query, the messages before the next Sync are ignored.
         let mut skips = false;
         loop {
-            let message = self.wire.receive().await?;
+            let message = self.next_message().await?;
             let is_extended = message.is_extended_query();
             let outcome = match message {
                 Frontend::Terminate(_) => return Ok(()),
@@ -166,6 +167,17 @@ impl<'w> Session<'w> {
                 self.ready()?;
             }
         }
+    }
+
+    /// Ends a session that is idle for too long in a transaction, or with an unfinished query.
+    async fn next_message(&mut self) -> Result<Frontend> {
+        let has_query = self.portals.values().any(|portal| portal.cursor.as_ref().is_some_and(Cursor::is_running));
+        let in_transaction = self.settings.current.idle_timeout().filter(|_| self.transaction.is_some());
+        let Some(most) = in_transaction.into_iter().chain(has_query.then_some(STALL_TIMEOUT)).min() else {
+            return self.wire.receive().await;
+        };
+        let idle = || format!("The session was idle for {most:?} in a transaction or with an open cursor");
+        time::timeout(most, self.wire.receive()).await.map_err(|_| PgError::new("25P03", idle()).fatal())?
     }
 
     fn ready(&mut self) -> Result<()> {

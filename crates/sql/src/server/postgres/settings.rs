@@ -11,12 +11,19 @@ use crate::server::system::FIXED;
 
 pub(super) const APPLICATION_NAME: &str = "application_name";
 pub(super) const READ_ONLY: &str = "default_transaction_read_only";
+const IDLE_TIMEOUT: &str = "idle_in_transaction_session_timeout";
 const MIN_MESSAGES: &str = "client_min_messages";
 const TIMEOUT: &str = "statement_timeout";
 
 /// The settings that a session can change, with their defaults. There are no locks to wait for.
-const VARIABLE: [(&str, &str); 5] =
-    [(APPLICATION_NAME, ""), (MIN_MESSAGES, "notice"), (READ_ONLY, "off"), ("lock_timeout", "0"), (TIMEOUT, "0")];
+const VARIABLE: [(&str, &str); 6] = [
+    (APPLICATION_NAME, ""),
+    (IDLE_TIMEOUT, "0"),
+    (MIN_MESSAGES, "notice"),
+    (READ_ONLY, "off"),
+    ("lock_timeout", "0"),
+    (TIMEOUT, "0"),
+];
 const LEVELS: [&str; 9] = ["debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error"];
 
 const MAX_PROPERTIES: usize = 100;
@@ -92,6 +99,7 @@ impl Settings {
 
     pub(super) fn all(&self) -> Vec<(String, String)> {
         let variable = VARIABLE.into_iter().map(|(name, _)| (name, self.value(name)));
+        let variable = variable.chain([("transaction_read_only", self.value(READ_ONLY))]);
         let own = FIXED.iter().map(|fixed| (fixed.name, fixed.value)).chain(variable);
         own.map(|(name, value)| (name.to_owned(), value.to_owned())).chain(self.properties.clone()).collect()
     }
@@ -107,6 +115,10 @@ impl Settings {
 
     pub(super) fn timeout(&self) -> Option<Duration> {
         duration(self.value(TIMEOUT)).filter(|timeout| !timeout.is_zero())
+    }
+
+    pub(super) fn idle_timeout(&self) -> Option<Duration> {
+        duration(self.value(IDLE_TIMEOUT)).filter(|timeout| !timeout.is_zero())
     }
 
     pub(super) fn is_read_only(&self) -> bool {

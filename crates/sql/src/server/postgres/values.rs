@@ -9,7 +9,7 @@ use bigdecimal::num_bigint::Sign;
 use super::results::ResultColumn;
 use crate::expression::standard_text;
 use crate::json::{self, Order};
-use crate::time::{DAY_MICROS, Span, microseconds};
+use crate::time::{DAY_MICROS, Span, microseconds, postgres_timestamp};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -21,6 +21,34 @@ pub(super) const NEGATIVE: u16 = 0x4000;
 /// Whether the value at an index is binary, given no format code, one for all values, or one for each.
 pub(super) fn is_binary(formats: &[i16], index: usize) -> bool {
     formats.get(if formats.len() == 1 { 0 } else { index }) == Some(&1)
+}
+
+/// Clients would end a text at that byte. JSON escapes it.
+pub(super) fn has_zero_byte(value: &Value, column: &ResultColumn) -> bool {
+    match value {
+        Value::String(text) => text.as_bytes().contains(&0),
+        Value::Array(elements) => column.wire.is_array && elements.iter().any(|one| has_zero_byte(one, column)),
+        _ => false,
+    }
+}
+
+/// The value with text for each `TIMESTAMPTZ`, which in PostgreSQL's JSON has an offset.
+fn with_offsets(value: &Value, sql_type: &SqlType) -> Value {
+    match (value, sql_type) {
+        (_, SqlType::TimestampTz) if let Some(micros) = microseconds(value) => {
+            Value::string(postgres_timestamp(micros).replacen(' ', "T", 1) + "+00:00")
+        }
+        (Value::Array(elements), SqlType::Array(of)) => {
+            Value::Array(elements.iter().map(|one| with_offsets(one, of)).collect())
+        }
+        (Value::Map(entries), SqlType::Map(_, of)) => {
+            Value::Map(entries.iter().map(|(key, one)| (key.clone(), with_offsets(one, of))).collect())
+        }
+        (Value::Struct(values), SqlType::Struct(fields)) => {
+            Value::Struct(values.iter().zip(fields.iter()).map(|(one, of)| with_offsets(one, &of.sql_type)).collect())
+        }
+        _ => value.clone(),
+    }
 }
 
 /// Writes each value after its length.
@@ -53,7 +81,7 @@ pub(super) fn write_text(value: &Value, ResultColumn { sql_type, wire, .. }: &Re
             let Ok(()) = json::append(
                 out,
                 |_| Ok::<_, Infallible>(()),
-                |text| json::write(value, sql_type, Order::Declared, text),
+                |text| json::write(&with_offsets(value, sql_type), sql_type, Order::Declared, text),
             );
         }
         // The names of the fields identify the type of intervals.

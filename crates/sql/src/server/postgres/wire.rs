@@ -1,13 +1,15 @@
 //! [`Wire`]: reads and writes the messages of a connection.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
+use ottla_env::time;
 use ottla_http::Peer;
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
 use pgwire::messages::{DecodeContext, Message, PgWireFrontendMessage, ProtocolVersion};
 
-use super::error::{LIMIT_EXCEEDED, PgError, Result};
+use super::error::{CHANGED_COLUMNS, LIMIT_EXCEEDED, PgError, Result};
 
 /// More than the parser takes.
 const MAX_MESSAGE_BYTES: usize = 2 << 20;
@@ -15,6 +17,8 @@ const MAX_MESSAGE_BYTES: usize = 2 << 20;
 const BUFFER_BYTES: usize = 32 << 10;
 /// The length at which the text of an error or a notice is cut.
 const MAX_NOTICE_CHARACTERS: usize = 5_000;
+/// How long an unfinished query keeps its memory while its client neither reads nor fetches rows.
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(5);
 
 pub(super) struct Wire {
     pub(super) peer: Peer,
@@ -68,6 +72,8 @@ impl Wire {
     pub(super) fn send_error(&mut self, error: &PgError) -> Result<()> {
         let mut fields = fields(if error.is_fatal { "FATAL" } else { "ERROR" }, error.state, &error.message);
         fields.extend(error.position.map(|position| (b'P', position.to_string())));
+        // Drivers prepare a statement again if the error names this routine of PostgreSQL.
+        fields.extend((error.message == CHANGED_COLUMNS).then(|| (b'R', "RevalidateCachedQuery".to_owned())));
         self.send(&ErrorResponse::new(fields))
     }
 
@@ -86,7 +92,8 @@ impl Wire {
     pub(super) async fn flush(&mut self) -> Result<()> {
         if !self.output.is_empty() {
             let output = std::mem::take(&mut self.output);
-            self.peer.transport().write_all(&output).await?;
+            let written = time::timeout(STALL_TIMEOUT, self.peer.transport().write_all(&output)).await;
+            written.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         }
         Ok(())
     }

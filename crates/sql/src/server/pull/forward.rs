@@ -101,6 +101,10 @@ impl Engine {
         wanted: &Wanted,
         asked: Asked<'_>,
     ) -> Result<Vec<String>, Fault> {
+        // The text of its query has parameters and names that only its session knows.
+        if asked.is_postgres && !routes.is_empty() {
+            return Err(Fault::server("The rows of the table have moved to another server. Try again"));
+        }
         let form = if asked.form == Form::Protobuf { Form::Protobuf } else { Form::Delimited };
         let answers = routes.keys().map(async |host| {
             let mut properties = forwarded_session(asked.session, wanted.omits_open_windows);

@@ -210,8 +210,11 @@ impl Engine {
             inputs.push(found.input);
             origins.push(Origin::Topic(Box::new(snapshot), found.inferred));
         }
-        let (state, query, purpose) =
-            (self.journal.state(), asked.query.clone(), Purpose::Pull { now_ms: asked.now_ms });
+        let (state, query, purpose) = (
+            self.journal.state(),
+            asked.query.clone(),
+            Purpose::Pull { now_ms: asked.now_ms, has_json: asked.is_postgres },
+        );
         let allows_repeated_names = asked.is_postgres;
         let plan = move || {
             let plan = relational::plan(&query, &inputs, &state.catalog, purpose, &state.functions);

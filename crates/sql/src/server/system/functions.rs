@@ -58,6 +58,8 @@ pub(crate) fn definition(
                 |(name, value): &(String, String)| format!("WHEN {} THEN {} ", text(&name.to_lowercase()), text(value));
             format!("CASE LOWER($1) {} END", String::from_iter(settings().iter().map(branch)))
         }
+        // Pools call it for each connection that is returned. There are no advisory locks.
+        ("PG_ADVISORY_UNLOCK_ALL", 0) => text(""),
         ("PG_IS_IN_RECOVERY", 0) => "FALSE".to_owned(),
         ("PG_MY_TEMP_SCHEMA", 0) => "0".to_owned(),
         ("PG_ENCODING_TO_CHAR", 1) => "CASE WHEN $1 = 6 THEN 'UTF8' ELSE '' END".to_owned(),

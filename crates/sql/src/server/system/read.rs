@@ -169,6 +169,8 @@ impl Engine {
             if !actor.sees(Operation::Read, &relation.name) {
                 return Ok(Vec::new());
             }
+            self.validate_access(Operation::Read, BTreeSet::from([relation.name.clone()])).await?;
+            actor.record(Operation::Read, [relation.name.as_str()]);
             let found = self.infer_topic(&relation.name, &relation.name, &self.settings(session)).await?;
             return Ok(visible_columns(&found.input));
         };

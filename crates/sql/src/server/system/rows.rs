@@ -5,7 +5,7 @@ use super::settings::FIXED;
 use super::tables::SystemTable;
 use super::types::{PgType, TYPES, WireType};
 use super::{DATABASE, OWNER, identifier};
-use crate::parser::{INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, presented};
+use crate::parser::{INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, presented_among};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -122,8 +122,11 @@ fn relation_rows(table: &str, relation: &Relation) -> Vec<Cells> {
     let Relation { oid, schema, ref kind, key_columns, .. } = *relation;
     let (name, definition, has_key) = (&*relation.name, relation.definition.as_deref(), key_columns > 0);
     let (is_view, key) = (definition.is_some(), || Vec::from_iter(1..=key_columns));
-    let columns =
-        || (1_usize..).zip(&relation.columns).map(|(number, field)| (number, presented(&field.name), &field.sql_type));
+    let columns = || {
+        (1_usize..)
+            .zip(&relation.columns)
+            .map(|(number, field)| (number, presented_among(&field.name, relation.columns.iter()), &field.sql_type))
+    };
     let with = |cells: Cells| [qualified(relation), cells].concat();
     let constraint =
         |cells: Cells| with([row!(constraint_catalog: DATABASE, constraint_name: relation.key_name()), cells].concat());
