@@ -107,6 +107,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_delay.worker",
     "ottla_http",
     "ottla_http.config",
+    "ottla_http.failed_login",
     "ottla_http.logins",
     "ottla_http.on_demand",
     "ottla_http.server",

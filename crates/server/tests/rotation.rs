@@ -84,7 +84,8 @@ fn all_secrets_are_replaced_under_traffic() {
         assert_eq!(set_password(&machines, "admin"), "");
         log_in_as(machines.path('a', "admin.properties"), "admin");
         rolling_restart(&mut machines, |all, one| log_in_as(all.path(one, "server.properties"), "ottla-node-b")).await;
-        assert_eq!(machines.command('a', &format!("ottla user remove ottla-node-a {ADMIN}")).stderr, "");
+        let removed = machines.command('a', &format!("ottla user remove ottla-node-a {ADMIN}"));
+        assert_eq!(removed.code, Some(0), "{}", removed.stderr);
         rolling_restart(&mut machines, |all, one| {
             assert_eq!(all.command('a', "ottla security issue ./secured/new node --replace").code, Some(0));
             edit(all.path(one, "node.pem"), |_| read(all, "new/node.pem"));

@@ -262,7 +262,8 @@ impl Parser<'_> {
         }
     }
 
-    /// A cast to `json`, `jsonb` or `uuid`, which the engine lacks. It is accepted where their absence changes no result.
+    /// A cast to `json`, `jsonb` or `uuid`, which the engine lacks. It is accepted where their absence changes no
+    /// result.
     pub(super) fn cast_without_type(&mut self, value: &Expression) -> Result<Option<Expression>> {
         let is_next = |name: &&str| self.postgres.is_some() && self.is(0, name) && !self.types.contains_key(*name);
         let Some(name) = ["JSON", "JSONB", "UUID"].into_iter().find(is_next) else { return Ok(None) };
