@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Measures pull queries over a topic of JSON records, and DuckDB over the same records in a JSON Lines file.
 
-Needs Linux, the Python package duckdb, and about 300 bytes of disk per record. Both systems infer the columns in every
-query, read from the page cache and may use all cores. Ottla's CPU time includes the broker. Every answer is compared.
-Prints a Markdown table.
+Needs Linux, the Python package duckdb, and about 300 bytes of disk per record. DuckDB infers the columns in every
+query, while Ottla caches its sample. Both read from the page cache and may use all cores. Ottla's CPU time includes the
+broker. Every answer is compared. Prints a Markdown table.
 """
 
 import argparse
