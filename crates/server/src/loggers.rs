@@ -108,6 +108,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_http",
     "ottla_http.config",
     "ottla_http.failed_login",
+    "ottla_http.listening",
     "ottla_http.logins",
     "ottla_http.on_demand",
     "ottla_http.server",
