@@ -45,7 +45,7 @@ impl Handler for Protocols {
             task::spawn("command topic", keeper.run());
         }
         self.engine.run().await;
-        // The server ends when it is told so.
+        // The HTTP server drops this future at shutdown.
         std::future::pending().await
     }
 

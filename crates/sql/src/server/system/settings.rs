@@ -5,7 +5,7 @@ pub(crate) struct Fixed {
     pub(crate) value: &'static str,
     /// Other spellings that `SET` accepts, and values with which the server would do the same.
     pub(crate) accepted: &'static [&'static str],
-    /// Whether a client is told at the start of its session.
+    /// Whether the server sends it in a `ParameterStatus` message at the start of a session.
     pub(crate) is_reported: bool,
 }
 
