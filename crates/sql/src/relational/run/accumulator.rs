@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use bigdecimal::BigDecimal;
+use bigdecimal::{BigDecimal, ToPrimitive as _};
 
 use super::Result;
 use super::encoding::{Reader, SortKey, canonical_double, corrupt, put_int, put_row, put_sort_keys, put_value};
@@ -57,6 +57,22 @@ enum State {
     /// The minimum or maximum. Whoever retracts this value must find the next one.
     Extreme(Value),
     Moments(Box<Moments>),
+    /// A sum of `NUMERIC` values at their greatest scale. Only [`Aggregator::append_row`] creates it.
+    Scaled {
+        digits: i128,
+        scale: u32,
+    },
+}
+
+/// The sum of a number and another one with these digits and scale, unless it is too large.
+#[inline]
+fn scaled_sum(number: &BigDecimal, digits: i128, scale: u32) -> Option<State> {
+    let (own, own_scale) = number.as_bigint_and_scale();
+    let (own, own_scale) = (own.to_i128()?, u32::try_from(own_scale).ok()?);
+    let raised = |digits: i128, by: u32| if by == 0 { Some(digits) } else { digits.checked_mul(10_i128.checked_pow(by)?) };
+    let greatest = scale.max(own_scale);
+    let digits = raised(digits, greatest - scale)?.checked_add(raised(own, greatest - own_scale)?)?;
+    Some(State::Scaled { digits, scale: greatest })
 }
 
 impl Accumulator {
@@ -76,7 +92,7 @@ impl Accumulator {
         match &self.state {
             State::Extreme(value) => value.weight() - size_of::<Value>(),
             State::Moments(moments) => moments.bytes(),
-            State::Empty | State::Sum(_) => 0,
+            State::Empty | State::Sum(_) | State::Scaled { .. } => 0,
         }
     }
 }
@@ -124,6 +140,28 @@ impl Aggregator {
     #[inline]
     pub(super) fn add_row(&self, state: &mut Accumulator, row: &[Value], weight: i64) {
         self.add(state, self.argument(row), weight);
+    }
+
+    /// As [`Self::add_row`], for a state that is never retracted from, merged or written.
+    #[inline]
+    pub(super) fn append_row(&self, state: &mut Accumulator, row: &[Value], weight: i64) {
+        let value = self.argument(row);
+        let so_far = match state.state {
+            State::Scaled { digits, scale } => Some((digits, scale)),
+            State::Empty if matches!(self.function, Function::Sum | Function::Avg) => {
+                (self.input_type == SqlType::Numeric).then_some((0, 0))
+            }
+            _ => None,
+        };
+        if let (Some((digits, scale)), Value::Decimal(number)) = (so_far, value) {
+            if let Some(sum) = scaled_sum(number, digits, scale).filter(|_| weight == 1) {
+                return *state = Accumulator { count: state.count + 1, state: sum };
+            }
+            let mut moments = Moments::default();
+            moments.add(&Value::Decimal(BigDecimal::new(digits.into(), scale.into())), 1, false);
+            state.state = State::Moments(Box::new(moments));
+        }
+        self.add(state, value, weight);
     }
 
     /// Adds a value, or retracts it if the weight is negative.
@@ -181,6 +219,7 @@ impl Aggregator {
                 return moments.variance(*count, (*is_sample, *is_root), self.input_type == SqlType::Double);
             }
             (_, State::Moments(moments)) => moments.sum(),
+            (_, State::Scaled { digits, scale }) => BigDecimal::new((*digits).into(), (*scale).into()),
             (_, State::Sum(sum)) => match (&self.result_type, &self.input_type) {
                 (SqlType::Double, _) => {
                     let total = sum.to_f64() / if self.function == Function::Avg { *count as f64 } else { 1.0 };
@@ -211,7 +250,7 @@ impl Aggregator {
         put_int(out, *count);
         let initial = matches!(state, State::Empty).then(|| self.initial());
         match initial.as_ref().unwrap_or(state) {
-            State::Empty => {}
+            State::Empty | State::Scaled { .. } => {}
             State::Sum(sum) => sum.write(out),
             State::Extreme(value) => put_value(out, value),
             State::Moments(moments) => moments.write(out),
@@ -221,7 +260,7 @@ impl Aggregator {
     pub(super) fn read(&self, reader: &mut Reader<'_>) -> Result<Accumulator> {
         let count = reader.int()?;
         let state = match self.initial() {
-            State::Empty => State::Empty,
+            State::Empty | State::Scaled { .. } => State::Empty,
             State::Sum(_) => State::Sum(ExactSum::read(reader)?),
             State::Extreme(_) => State::Extreme(reader.value()?),
             State::Moments(_) => State::Moments(Box::new(Moments::read(reader)?)),

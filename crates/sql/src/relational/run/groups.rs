@@ -92,7 +92,8 @@ impl HashGroups {
         for (index, (own, state)) in aggregate.calls.iter().zip(self.accumulators.get_mut(group)).enumerate() {
             let (call, before) = (&own.0, state.heap_bytes());
             match method(aggregate, own) {
-                Method::Accumulate => call.add_row(state, row, weight),
+                Method::Accumulate if aggregate.has_retractions => call.add_row(state, row, weight),
+                Method::Accumulate => call.append_row(state, row, weight),
                 _ if !call.takes(row) => continue,
                 Method::Distinct => {
                     let key =
