@@ -10,7 +10,7 @@ from pathlib import Path
 
 from launcher import Failure, postgresql_programs
 
-from . import ottla_only, programs, python_clients
+from . import ottla_only, programs, python_clients, serving, superset
 from .servers import Servers, started
 
 type Client = Callable[[str], Iterator[object]]
@@ -35,20 +35,25 @@ CHECKS: dict[str, Callable[[Servers, Path], None]] = {
     "pgx": partial(compare, programs.pgx),
     "refusals": ottla_only.refusals,
     "tls": ottla_only.tls,
+    "superset": superset.charts,
+    "lookups": serving.lookups,
+    "replacements": serving.replacements,
     # It adds a topic, so it comes last.
     "topics": ottla_only.topics,
 }
+# Their installation takes minutes.
+ON_REQUEST = ["superset"]
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
-    parser.add_argument("checks", nargs="*", choices=CHECKS, help="by default, all")
+    parser.add_argument("checks", nargs="*", choices=CHECKS, help=f"by default, all but {', '.join(ON_REQUEST)}")
     args = parser.parse_args()
     if not postgresql_programs():
         print("NOT RUN: postgres: PostgreSQL is not installed; run `cargo xtask prepare` as root")
         return 0
-    names, failed = args.checks or list(CHECKS), 0
+    names, failed = args.checks or [name for name in CHECKS if name not in ON_REQUEST], 0
     with tempfile.TemporaryDirectory() as directory, started(args.binary, Path(directory)) as servers:
         for name in names:
             try:

@@ -105,6 +105,8 @@ def psycopg_sessions(url: str) -> Results:
         for statement in ERRORS:
             yield statement, state(partial(connection.execute, statement))
         connection.execute("RESET ALL")
+        connection.execute("BEGIN; DECLARE held CURSOR WITH HOLD FOR SELECT 1; ROLLBACK")
+        yield state(partial(connection.execute, "FETCH held"))
         done = threading.Event()
 
         def cancel() -> None:

@@ -31,6 +31,7 @@ EVENTS = 3_000
 VIEWS = [
     "CREATE VIEW cheap AS SELECT id, name FROM items WHERE price < 10",
     'CREATE MATERIALIZED VIEW totals AS SELECT item, COUNT(*) AS n FROM public."events" GROUP BY item',
+    "CREATE INDEX ON totals (n, item)",
 ]
 
 

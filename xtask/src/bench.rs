@@ -46,6 +46,7 @@ const SCRIPTS: &[Script] = &[
         ..script("scaling", &["bench/scaling.py"], Binary::FirstArgument)
     },
     script("scans", &["bench/sql_scan.py"], Binary::FirstArgument),
+    script("serving", &["bench/serving.py"], Binary::FirstArgument),
     script("views", &["bench/views"], Binary::Variable),
 ];
 

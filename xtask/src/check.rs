@@ -19,6 +19,7 @@ const TYPED_PYTHON: &[&str] = &[
     "bench/queues.py",
     "bench/rust_client.py",
     "bench/scaling.py",
+    "bench/serving.py",
     "bench/sql_scan.py",
     "bench/views",
     "compat/certificates",

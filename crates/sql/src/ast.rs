@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use expression::{Expression, Operator, TimeUnit};
-pub use relational::{CreateView, StandardQuery};
+pub use relational::{CreateIndex, CreateView, StandardQuery};
 pub(crate) use standard::cast_target;
 
 use crate::types::SqlType;
@@ -51,6 +51,15 @@ pub enum Statement {
     DropView {
         /// `MATERIALIZED`.
         is_materialized: bool,
+        /// `IF EXISTS`.
+        if_exists: bool,
+        /// Name.
+        name: String,
+    },
+    /// `CREATE INDEX`.
+    CreateIndex(CreateIndex),
+    /// `DROP INDEX`.
+    DropIndex {
         /// `IF EXISTS`.
         if_exists: bool,
         /// Name.

@@ -69,6 +69,17 @@ fn a_session_has_the_permissions_of_its_user() {
         ] {
             assert_eq!(alice.query(sql).await, expected, "{sql}");
         }
+        let created =
+            "CREATE MATERIALIZED VIEW m AS SELECT * FROM p; CREATE INDEX i ON m (card); SELECT * FROM m WHERE card = 1";
+        assert_eq!(admin.query(created).await, rows(&["1"]));
+        for sql in [
+            "SELECT * FROM m WHERE card = 1",
+            "CREATE INDEX ON m (nothing)",
+            "DROP INDEX i",
+            "CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT * FROM orders",
+        ] {
+            assert_eq!(alice.query(sql).await, error("42501"), "{sql}");
+        }
     });
 }
 

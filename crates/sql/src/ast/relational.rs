@@ -36,6 +36,19 @@ pub struct CreateView {
     pub query: StandardQuery,
 }
 
+/// `CREATE INDEX`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateIndex {
+    /// `IF NOT EXISTS`.
+    pub if_not_exists: bool,
+    /// Name.
+    pub name: String,
+    /// The name of a materialized view.
+    pub view: String,
+    /// The names of its columns.
+    pub columns: Vec<String>,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Query {
     pub(crate) with: Vec<(Alias, Arc<Query>)>,

@@ -27,6 +27,8 @@ pub enum QueryKind {
     Insert,
     /// `CREATE SOURCE TABLE`: it keeps the table for pull queries.
     CreateSource,
+    /// `CREATE OR REPLACE MATERIALIZED VIEW`, until the view switches to it.
+    Replacement,
 }
 
 /// A persistent query, as far as other statements depend on it.
@@ -47,6 +49,15 @@ pub struct QueryEntry {
 pub enum Change {
     /// A new view that is not materialized, or its replacement.
     AddView(Arc<PlainView>),
+    /// Adds an index.
+    AddIndex(Arc<ViewIndex>),
+    /// Removes an index.
+    DropIndex(Arc<ViewIndex>),
+    /// Begins to replace a materialized view, and cancels an earlier replacement.
+    Replace {
+        /// The view as it will be.
+        source: Box<Source>,
+    },
     /// Adds a stream or table.
     Create {
         /// The new source.
@@ -86,6 +97,7 @@ pub enum Change {
 pub struct Catalog {
     sources: BTreeMap<String, Arc<Source>>,
     views: BTreeMap<String, Arc<PlainView>>,
+    indexes: BTreeMap<String, Arc<ViewIndex>>,
     types: BTreeMap<String, SqlType>,
     queries: BTreeMap<String, Arc<QueryEntry>>,
 }
@@ -103,7 +115,36 @@ pub struct PlainView {
     pub reads: BTreeSet<String>,
 }
 
+/// An index of `CREATE INDEX`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ViewIndex {
+    /// Name.
+    pub name: String,
+    /// The name of its materialized view.
+    pub view: String,
+    /// The names of its columns.
+    pub columns: Vec<String>,
+}
+
 impl Catalog {
+    /// All indexes, by name.
+    #[must_use]
+    pub fn indexes(&self) -> &BTreeMap<String, Arc<ViewIndex>> {
+        &self.indexes
+    }
+
+    /// The indexes of a materialized view.
+    pub fn indexes_of<'a>(&'a self, view: &'a str) -> impl Iterator<Item = &'a ViewIndex> {
+        self.indexes.values().map(|index| &**index).filter(move |index| index.view == view)
+    }
+
+    /// Makes the query of a replacement the only writer of its view.
+    pub(crate) fn switch_view(&mut self, id: &str, source: &Arc<Source>) {
+        self.queries.retain(|other, query| other == id || query.sink.as_ref() != Some(&source.name));
+        self.queries.get_mut(id).into_iter().for_each(|query| Arc::make_mut(query).kind = QueryKind::CreateAs);
+        self.sources.insert(source.name.clone(), Arc::clone(source));
+    }
+
     /// A view that is not materialized.
     #[must_use]
     pub fn view(&self, name: &str) -> Option<&Arc<PlainView>> {
@@ -146,7 +187,9 @@ impl Catalog {
 
     /// The ids of the queries that write a stream or table.
     pub fn writers<'a>(&'a self, sink: &'a str) -> impl Iterator<Item = &'a str> {
-        self.queries.iter().filter(move |(_, query)| query.sink.as_deref() == Some(sink)).map(|(id, _)| id.as_str())
+        let writes =
+            move |query: &QueryEntry| query.sink.as_deref() == Some(sink) && query.kind != QueryKind::Replacement;
+        self.queries.iter().filter(move |(_, query)| writes(query)).map(|(id, _)| id.as_str())
     }
 
     /// Notes that a query runs. One with the same id is replaced.
@@ -171,6 +214,19 @@ impl Catalog {
             Change::AddView(view) => {
                 self.views.insert(view.name.clone(), Arc::clone(view));
                 Ok("View created".to_owned())
+            }
+            Change::AddIndex(index) => {
+                self.indexes.insert(index.name.clone(), Arc::clone(index));
+                Ok(format!("Index {} created", index.name))
+            }
+            Change::DropIndex(index) => {
+                self.indexes.remove(&index.name);
+                Ok(format!("Dropped {}.", quoted(&index.name)))
+            }
+            Change::Replace { source } => {
+                let sink = Some(&source.name);
+                self.queries.retain(|_, query| query.kind != QueryKind::Replacement || query.sink.as_ref() != sink);
+                Ok(String::new())
             }
             Change::Drop { name } => self.drop_source(name),
             Change::AddType { name, sql_type } => Ok(match self.types.get(name) {
@@ -238,6 +294,7 @@ impl Catalog {
         self.refuse_drop_by_sources(name)?;
         let answer = format!("Dropped {}, which used topic {}.", quoted(name), source.topic.name);
         self.sources.remove(name);
+        self.indexes.retain(|_, index| index.view != name);
         self.queries.retain(|_, query| query.sink.as_deref() != Some(name) && !query.is_of_source_table(name));
         Ok(answer)
     }
@@ -260,7 +317,9 @@ impl Catalog {
     }
 
     fn refuse_drop_by_sources(&self, name: &str) -> Result<(), StatementError> {
-        let reads = |query: &&Arc<QueryEntry>| query.kind == QueryKind::CreateAs && query.sources.contains(name);
+        let reads = |query: &&Arc<QueryEntry>| {
+            matches!(query.kind, QueryKind::CreateAs | QueryKind::Replacement) && query.sources.contains(name)
+        };
         let sinks: BTreeSet<&str> =
             self.queries.values().filter(reads).filter_map(|query| query.sink.as_deref()).collect();
         if sinks.is_empty() {

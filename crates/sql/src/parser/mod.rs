@@ -10,6 +10,7 @@
 mod error;
 mod expression;
 mod grouping;
+mod index;
 mod lexer;
 mod literal;
 mod name_hints;

@@ -67,9 +67,6 @@ impl Parser<'_> {
     /// What follows `CREATE`, and `OR REPLACE` if that is there.
     pub(super) fn create_view(&mut self, or_replace: bool) -> Result<Statement> {
         let is_materialized = self.take("MATERIALIZED");
-        if or_replace && is_materialized {
-            return Err(self.invalid("A materialized view cannot be replaced: drop it, or use another name"));
-        }
         self.want("VIEW")?;
         let if_not_exists = !or_replace && self.take_all(&["IF", "NOT", "EXISTS"]);
         let name = self.source_name()?;

@@ -16,6 +16,9 @@ impl Parser<'_> {
             if self.take("TYPE") {
                 return self.create_type();
             }
+            if self.is(0, "INDEX") || self.is(0, "UNIQUE") {
+                return self.create_index();
+            }
             if self.take_all(&["SINK", "CONNECTOR"]) {
                 return self.create_connector(true);
             }

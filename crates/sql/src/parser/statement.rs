@@ -86,6 +86,9 @@ impl Parser<'_> {
             let if_exists = self.take_all(&["IF", "EXISTS"]);
             return Ok(Statement::DropConnector { if_exists, name: self.name()? });
         }
+        if self.take("INDEX") {
+            return self.drop_index();
+        }
         let is_materialized = self.take_all(&["MATERIALIZED", "VIEW"]);
         if is_materialized || self.take("VIEW") {
             let if_exists = self.take_all(&["IF", "EXISTS"]);

@@ -16,6 +16,7 @@ mod create;
 mod criteria;
 mod explain;
 mod functions;
+mod index;
 mod inference;
 mod insert_values;
 mod join;
@@ -48,6 +49,7 @@ use ottla_connect_api::SchemaStore;
 
 pub(crate) use begin::{BEGIN, Begin, history};
 pub(crate) use constants::{is_never_true, is_volatile};
+pub(crate) use index::meant;
 pub use insert_values::{Data, NewRow};
 pub(crate) use magic_times::convert as convert_magic_times;
 pub(crate) use mistakes::Mistakes;
@@ -251,6 +253,8 @@ impl<'a> Planner<'a> {
             Statement::CreateView(create) => self.create_plain_view(create),
             Statement::DropView { is_materialized: true, if_exists, name } => self.drop_view(name, *if_exists),
             Statement::DropView { if_exists, name, .. } => self.drop_plain_view(name, *if_exists),
+            Statement::CreateIndex(create) => self.create_index(create),
+            Statement::DropIndex { if_exists, name } => self.drop_index(name, *if_exists),
             Statement::Query(query) => self.push_query(query, number),
             Statement::DropSource { kind, if_exists, name, delete_topic } => {
                 self.protect_view_topics(self.drop_source(*kind, *if_exists, name, *delete_topic)?)

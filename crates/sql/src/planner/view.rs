@@ -131,9 +131,15 @@ fn check_columns(fields: &[Field]) -> Result<()> {
 }
 
 impl Planner<'_> {
+    /// The materialized view that a statement replaces.
+    fn replaced(&self, create: &CreateView) -> Option<&Source> {
+        self.catalog.source(&create.name).map(|source| &**source).filter(|source| create.or_replace && source.is_view())
+    }
+
     /// The name of the topic of a new view.
     pub(crate) fn view_topic(&self, create: &CreateView) -> String {
         text(&create.properties, "KAFKA_TOPIC")
+            .or_else(|| Some(self.replaced(create)?.topic.name.clone()))
             .unwrap_or_else(|| format!("{}{}", self.settings.topic_prefix(), create.name))
     }
 
@@ -199,8 +205,8 @@ impl Planner<'_> {
 
     /// Plans the statement. Its definition is in the settings, unless the view reads only what the catalog has.
     pub(super) fn create_view(&self, create: &CreateView, number: u64) -> Result<Plan> {
-        let name = &create.name;
-        if let Some(existing) = self.catalog.source(name) {
+        let (name, replaces) = (&create.name, self.replaced(create).is_some());
+        if let Some(existing) = self.catalog.source(name).filter(|_| !replaces) {
             let found = if existing.is_view() { "view" } else { kind_name(existing.kind) };
             let message = format!("Cannot add view {}: its name is taken by an existing {found}.", quoted(name));
             return if create.if_not_exists { Ok(Plan::message(message)) } else { refuse(message) };
@@ -213,15 +219,14 @@ impl Planner<'_> {
         let sources = self.view_sources(&definition)?;
         let (source, value) = self.view_source(create, &definition, &sources[0])?;
         let topic = source.topic.clone();
-        if let Some(other) =
-            self.catalog.sources().find(|other| other.is_query_result && other.topic.name == topic.name)
-        {
+        let is_owner = |other: &&Arc<Source>| other.is_query_result && other.topic.name == topic.name;
+        if let Some(other) = self.catalog.sources().find(is_owner).filter(|_| !replaces) {
             return refuse(format!("The topic {} belongs to {}. Set KAFKA_TOPIC.", topic.name, other.name));
         }
         let max_bytes =
             ["topic.max.message.bytes", "ksql.streams.topic.max.message.bytes"].map(|name| self.settings.get(name));
         let max_bytes = max_bytes.into_iter().flatten().next().unwrap_or(relational::MAX_RECORD_BYTES);
-        let new_topic = self.topics.map(|topics| {
+        let new_topic = self.topics.filter(|_| !replaces).map(|topics| {
             let configs =
                 [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES), ("max.message.bytes", max_bytes)];
             let of_source = topics.get(&sources[0].topic.name).map(|topic| topic.replicas);
@@ -238,7 +243,13 @@ impl Planner<'_> {
         });
         let steps = Arc::new(view_steps(&source, &sources, &text));
         let declared = definition.inputs.iter().filter(|input| input.topic.is_none()).map(|input| input.name.clone());
-        let entry = QueryEntry::new(QueryKind::CreateAs, declared.collect(), Some(name), &steps);
+        let (kind, change) = match (replaces, Box::new(source)) {
+            (true, source) => (QueryKind::Replacement, Change::Replace { source }),
+            (false, source) => {
+                (QueryKind::CreateAs, Change::Create { source, or_replace: false, if_not_exists: false })
+            }
+        };
+        let entry = QueryEntry::new(kind, declared.collect(), Some(name), &steps);
         let query =
             QueryPlan { id: format!("CTAS_{}_{number}", name.to_uppercase()), entry: Some(entry), steps, limit: None };
         let schema = NewSchema { topic: topic.name, layout: value, keeps_existing: false };
@@ -246,7 +257,7 @@ impl Planner<'_> {
             topic: new_topic.transpose()?,
             schemas: Vec::from_iter(Some(schema).filter(|schema| schema.layout.format.name().infers_schema())),
             query: Some(query),
-            ..Plan::change(Change::Create { source: Box::new(source), or_replace: false, if_not_exists: false })
+            ..Plan::change(change)
         })
     }
 
@@ -270,15 +281,21 @@ impl Planner<'_> {
 
     /// The view as a table, and the layout of its values. They are Avro if those of its first source are, or else JSON.
     fn view_source(&self, create: &CreateView, definition: &Definition, first: &Source) -> Result<(Source, Layout)> {
-        let inherited = first.topic.value.format.name();
+        let (replaced, inherited) =
+            (self.replaced(create).map(|old| &old.topic.value.format), first.topic.value.format.name());
         let default = if inherited == FormatName::Avro { inherited } else { FormatName::Json };
+        let default = replaced.map_or(default, Format::name);
         let mut properties = create.properties.clone();
         // Otherwise Protobuf turns a null into 0 or an empty string.
         if text(&properties, "VALUE_FORMAT").is_some_and(|name| name.eq_ignore_ascii_case("PROTOBUF")) {
             properties.entry(PROTOBUF_NULLS.to_owned()).or_insert_with(|| Value::string("OPTIONAL"));
         }
-        let format =
-            Format::of(Part::Value, &properties, Some(default), &create.name)?.unwrap_or_else(|| default.into());
+        let format = match replaced.filter(|_| !properties.keys().any(|name| name.starts_with("VALUE_"))) {
+            Some(format) => format.clone(),
+            None => {
+                Format::of(Part::Value, &properties, Some(default), &create.name)?.unwrap_or_else(|| default.into())
+            }
+        };
         if !matches!(format.name(), FormatName::Json | FormatName::Avro | FormatName::JsonSr | FormatName::Protobuf) {
             return refuse(format!(
                 "A view supports the value formats JSON, AVRO, JSON_SR and PROTOBUF, not {}.",
@@ -304,7 +321,7 @@ impl Planner<'_> {
             timestamp: None,
             is_query_result: true,
             is_read_only: true,
-            text: format!("{};", Statement::CreateView(create.clone())),
+            text: format!("{};", Statement::CreateView(CreateView { or_replace: false, ..create.clone() })),
         };
         Ok((source, value))
     }

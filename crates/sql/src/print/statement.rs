@@ -4,11 +4,11 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{List, Literal, Names, Period, Text, Type};
-use crate::ast::CreateView;
 use crate::ast::{
     Assertion, ColumnDefinition, ColumnRole, CreateAs, CreateSource, Description, InsertValues, Listing, Properties,
     QueryChange, SourceKind, Statement,
 };
+use crate::ast::{CreateIndex, CreateView};
 use crate::parser::Name;
 
 impl fmt::Display for Statement {
@@ -20,6 +20,13 @@ impl fmt::Display for Statement {
             Self::DropView { is_materialized, if_exists, name } => {
                 let (kind, condition) = (when(*is_materialized, "MATERIALIZED "), when(*if_exists, "IF EXISTS "));
                 write!(f, "DROP {kind}VIEW {condition}{}", Name(name))
+            }
+            Self::CreateIndex(CreateIndex { if_not_exists, name, view, columns }) => {
+                let condition = when(*if_not_exists, "IF NOT EXISTS ");
+                write!(f, "CREATE INDEX {condition}{} ON {} ({})", Name(name), Name(view), Names(columns))
+            }
+            Self::DropIndex { if_exists, name } => {
+                write!(f, "DROP INDEX {}{}", when(*if_exists, "IF EXISTS "), Name(name))
             }
             Self::CreateSource(create) => create_source(f, "CREATE ", create),
             Self::CreateAs(create) => create_as(f, create),

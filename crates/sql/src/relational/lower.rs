@@ -36,7 +36,7 @@ struct Lowering<'l> {
 }
 
 pub(super) fn lower(bound: Bound<'_>, inputs: &[Input], purpose: Purpose) -> Plan {
-    let Bound { root, result, order, page, labels, has_wildcard, symbols, .. } = bound;
+    let Bound { root, result, order, page, labels, has_wildcard, reads_clock, symbols, .. } = bound;
     let is_view = purpose == Purpose::View;
     let mut lowering = Lowering { operators: Vec::new(), stages: Vec::new(), inputs, symbols: &symbols, is_view };
     let (names, mut columns): (Vec<_>, Vec<_>) = result.into_iter().unzip();
@@ -53,6 +53,7 @@ pub(super) fn lower(bound: Bound<'_>, inputs: &[Input], purpose: Purpose) -> Pla
         page,
         labels,
         has_wildcard,
+        reads_clock,
         ..Plan::default()
     }
 }

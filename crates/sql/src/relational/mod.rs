@@ -23,14 +23,14 @@ mod tests;
 mod time_bounds;
 mod topology;
 
-pub(crate) use bind::{Input, Purpose, Reference, references};
+pub(crate) use bind::{Input, Purpose, Reference, chain, operands, references};
 pub(crate) use clock::with_resolved_times;
 pub(crate) use definition::{Definition, PLAN_VERSION, TopicColumns, ViewInput};
 pub(crate) use explain::{Described, explain};
 pub(crate) use plan::Plan;
 pub(crate) use reading::{Reading, ValueSource};
 pub(crate) use run::{Batch, Program, encoding};
-pub(crate) use topology::build;
+pub(crate) use topology::{STAGING_TOPIC, build};
 
 use crate::ast::StandardQuery;
 use crate::catalog::{Catalog, StatementError};

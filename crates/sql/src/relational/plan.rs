@@ -43,6 +43,9 @@ pub(crate) struct Plan {
     /// The text of each result column that has a generated name.
     #[serde(skip)]
     pub(crate) labels: Vec<String>,
+    /// Whether it contains the time at which it was planned.
+    #[serde(skip)]
+    pub(crate) reads_clock: bool,
     /// The types of the parameters of a query that is only described, by their index.
     #[serde(skip)]
     pub(crate) parameters: std::collections::BTreeMap<usize, SqlType>,

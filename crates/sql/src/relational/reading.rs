@@ -2,7 +2,7 @@
 //! it.
 
 use super::bind::{chain, operands};
-use super::plan::{JoinKind, Kind, Operator, Plan, Sql, VERSION_FIELDS};
+use super::plan::{JoinKind, Kind, Operator, OutputKey, Plan, Sql, VERSION_FIELDS};
 use crate::ast::{Expression, Operator as Logic};
 use crate::planner::{column, is_volatile, rewrite};
 
@@ -144,6 +144,24 @@ impl Plan {
             uses = fields.iter().map(column).collect();
         }
         Reading { fields, filter, uses, has_wildcard: self.has_wildcard, checks_all: self.is_version_1 }
+    }
+
+    /// The first unique columns of a view, as far as its result has them.
+    pub(crate) fn unique_columns(&self) -> Vec<String> {
+        let Some(Kind::Output { columns, key: OutputKey::Ordered(key) | OutputKey::Unique(key) }) =
+            self.operators.last().map(|output| &output.kind)
+        else {
+            return Vec::new();
+        };
+        key.iter().map_while(|id| self.names.get(columns.iter().position(|own| own == id)?)).cloned().collect()
+    }
+
+    /// Whether it reads one input once, and each row causes a bounded amount of work.
+    pub(crate) fn is_linear(&self) -> bool {
+        let is_linear = |operator: &Operator| {
+            matches!(operator.kind, Kind::Filter(_) | Kind::Project(_) | Kind::Group(_) | Kind::Output { .. })
+        };
+        matches!(&self.operators[..], [Operator { kind: Kind::Scan { .. }, .. }, rest @ ..] if rest.iter().all(is_linear))
     }
 
     /// Whether it only filters and projects the rows of one input, as the pull queries of ksqlDB do.

@@ -32,6 +32,9 @@ type Result<T, E = BoxError> = std::result::Result<T, E>;
 const LAST_OFFSET: &str = "last-offset";
 const LAST_TIMESTAMP: &str = "last-timestamp";
 
+/// The property with a topic that receives the rows of a view in place of its own.
+pub(crate) const STAGING_TOPIC: &str = "ksql.ottla.view.staging.topic";
+
 /// What the tasks of a view share.
 struct View {
     program: Arc<Program>,
@@ -41,6 +44,8 @@ struct View {
     created_ms: Option<i64>,
     /// The topic of the result, with the number of partitions that it had at first.
     output: (Arc<str>, i32),
+    /// The view's own topic, whose subject has the schema of the values.
+    own_topic: String,
     values: RowSerde,
     logger: Logger,
     fails_on_row_time: bool,
@@ -100,7 +105,7 @@ pub(crate) fn build(
             Kind::Scan { input, .. } => inputs.contains(input),
             other => *other == Kind::Empty && inputs[0] == 0,
         };
-        let outputs = outputs(plan, &output.name, is_first);
+        let outputs = outputs(plan, &view.output.0, is_first);
         let has_time = outputs.iter().any(|(_, carries_time)| *carries_time);
         let (name, topic) = (format!("source-{}", inputs[0]), topic.to_owned());
         let stage = BatchStage { name, topic, partitions: None, store: None, needs_watermark: false, outputs };
@@ -115,7 +120,7 @@ pub(crate) fn build(
             needs_watermark: view.grace_ms.is_some() && view.program.closes_in(number),
             outputs: outputs(
                 plan,
-                &output.name,
+                &view.output.0,
                 |kind| matches!(kind, Kind::Exchange { stage, .. } if *stage == number),
             ),
         };
@@ -160,7 +165,8 @@ impl View {
             stage_partitions: definition.stage_partitions(),
             grace_ms: definition.grace_ms,
             created_ms: definition.created_ms,
-            output: (output.name.as_str().into(), definition.partitions),
+            output: (environment.settings.get(STAGING_TOPIC).unwrap_or(&output.name).into(), definition.partitions),
+            own_topic: output.name.clone(),
             values: layout.serde(environment.schemas.clone())?.with_standard_text(),
             logger: Logger { log: Arc::clone(&environment.log), query: query.into(), step: "View".into() },
             fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),
@@ -408,7 +414,7 @@ impl TaskHost<'_, '_> {
     fn write_record(&mut self, key: String, row: Option<&[Value]>) -> Result<()> {
         let view = self.view;
         let (topic, partitions) = &view.output;
-        let value = match row.map(|row| self.view.values.serialize(topic, row)).transpose() {
+        let value = match row.map(|row| view.values.serialize(&view.own_topic, row)).transpose() {
             Ok(value) => value.flatten().map(Bytes::from),
             Err(error) if error.is_registry_failure() => return Err(error.into()),
             // A tombstone, so that no outdated row stays under the key.

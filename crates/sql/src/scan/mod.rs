@@ -6,6 +6,7 @@
 
 mod bounds;
 mod decoder;
+mod filter;
 mod memory;
 mod reader;
 mod retention;
@@ -15,6 +16,7 @@ mod worker;
 
 pub(crate) use bounds::Bounds;
 pub(crate) use decoder::Record;
+pub(crate) use filter::RowFilter;
 pub(crate) use memory::{MEMORY_MAX, Memory, weight};
 pub(crate) use reader::{Outcome, ReaderSettings, SourceReader};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};

@@ -3,7 +3,6 @@
 //! The scan takes the rows in the order of their records, and decodes each record again that a worker has failed on.
 //! Its rows, errors and skipped records therefore do not depend on the number of workers.
 
-use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -11,12 +10,13 @@ use ottla_env::diagnostic::Diagnostic;
 
 use super::SKIP_UNREADABLE;
 use super::decoder::{Decoder, Record};
+use super::filter::accepts;
 use super::memory::value_weight;
 use super::sample::{Inferred, SAMPLE_RECORDS};
 use crate::catalog::{Source, StatementError};
 use crate::expression::{Compiled, Scope, ValueChecks, compile};
 use crate::formats::ReadError;
-use crate::functions::{FunctionError, Rules, limit};
+use crate::functions::{Rules, limit};
 use crate::relational::Reading;
 use crate::topology::{Environment, Row};
 use crate::types::{Field, SqlType};
@@ -145,15 +145,10 @@ impl Worker {
     pub(super) fn read_value(&mut self, record: &Record<'_>, row: &mut [Value]) -> Result<bool, Failure> {
         let value = self.decoder.value_of(record).ok_or(Failure::Absent("The value is null"))?;
         let text = self.decoder.read_value(record, value, &mut self.columns)?;
-        if let Some(filter) = &self.filter {
-            let failure = RefCell::new(None);
-            let report = |error: &FunctionError| _ = failure.borrow_mut().get_or_insert_with(|| error.0.clone());
-            let verdict = filter.evaluate_reporting(&self.columns, &report).inspect_err(report);
-            match failure.into_inner() {
-                Some(cause) => return Err(Failure::Filter(cause)),
-                None if !matches!(verdict, Ok(Value::Boolean(true))) => return Ok(false),
-                None => {}
-            }
+        if let Some(filter) = &self.filter
+            && !accepts(filter, &self.columns).map_err(Failure::Filter)?
+        {
+            return Ok(false);
         }
         self.decoder.read_rest(text, &mut self.columns)?;
         for (field, index) in row.iter_mut().zip(&self.decoder.fields) {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   SELECT, PRINT, what a query reads, a stream or table over a topic        Read on the topic
-//!   INSERT, what a query writes; to end, pause or drop it                    Write on the topic
+//!   INSERT, what a query writes; to end, pause, index or drop it             Write on the topic
 //!   a new topic                                                              Create on the topic or the cluster
 //!   DROP … DELETE TOPIC                                                      Delete on the topic; Write deletes its schemas, too
 //!   to see a stream, a table or a query                                      Describe on its topics
@@ -118,6 +118,7 @@ impl Metastore {
         number: u64,
     ) -> Result<Plan, Fault> {
         self.check_view_change(actor, &parsed.statement, topics)?;
+        check(actor, Operation::Write, self.changed_view(&parsed.statement).map(|view| view.topic.name.as_str()))?;
         let plan = self.plan(parsed, settings, topics, number)?;
         if plan.change.as_ref().is_some_and(|change| affects_all_users(change, self.catalog.types().len())) {
             check_server(actor)?;
@@ -130,7 +131,10 @@ impl Metastore {
             needs.written.insert(&sink.topic.name);
         }
         let (changed, name) = match &plan.change {
-            Some(Change::Create { source, .. } | Change::Alter { source }) => (Some(source), Some(&source.name)),
+            Some(Change::Create { source, .. } | Change::Alter { source } | Change::Replace { source }) => {
+                (Some(source), Some(&source.name))
+            }
+            Some(Change::AddIndex(index) | Change::DropIndex(index)) => (None, Some(&index.view)),
             Some(Change::Drop { name }) => (None, Some(name)),
             _ => (None, None),
         };
@@ -149,6 +153,16 @@ impl Metastore {
             return Err(refusal(Operation::Create, &new.name));
         }
         Ok(plan)
+    }
+
+    /// The materialized view that a statement replaces or indexes. The errors of its plan can name the view's columns.
+    pub(super) fn changed_view(&self, statement: &Statement) -> Option<&Source> {
+        let name = match statement {
+            Statement::CreateView(create) if create.or_replace && create.is_materialized => &create.name,
+            Statement::CreateIndex(create) => &create.view,
+            _ => return None,
+        };
+        self.catalog.source(name).map(|source| &**source).filter(|source| source.is_view())
     }
 
     /// Refuses a change of a query, or of all, by somebody who could not have started them.

@@ -8,6 +8,7 @@ use ottla_config::secrets::is_secret;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use super::replacement::Step;
 use super::session;
 use crate::ast::{QueryChange, SourceKind, Statement};
 use crate::catalog::schema::quoted;
@@ -39,6 +40,9 @@ pub(crate) struct Command {
     plan: Option<KsqlPlan>,
     #[serde(default)]
     version: Option<i32>,
+    /// Set in place of a statement by the server that advances the replacement of a view.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replacement_step: Option<Step>,
 }
 
 /// The parts of ksqlDB's plan that count.
@@ -67,7 +71,18 @@ impl Command {
             original_properties.into_iter().filter(|(name, value)| is_shared(name, value)).collect();
         let streams_properties =
             session.iter().map(|(name, value)| (name.clone(), Json::from(value.as_str()))).collect();
-        Self { statement, streams_properties, original_properties, plan: None, version: Some(VERSION) }
+        Self {
+            statement,
+            streams_properties,
+            original_properties,
+            plan: None,
+            version: Some(VERSION),
+            replacement_step: None,
+        }
+    }
+
+    pub(crate) fn of_step(step: Step) -> Self {
+        Self { replacement_step: Some(step), ..Self::new(String::new(), &BTreeMap::new(), BTreeMap::new()) }
     }
 
     /// Notes that the statement is new, and has the defaults of this release.
@@ -134,6 +149,8 @@ impl CommandId {
             Statement::CreateAs(create) => (source(create.kind), quoted(&create.name), "create"),
             Statement::CreateView(create) => (view(create.is_materialized), quoted(&create.name), "create"),
             Statement::DropView { is_materialized, name, .. } => (view(*is_materialized), name.clone(), "drop"),
+            Statement::CreateIndex(create) => ("index", quoted(&create.name), "create"),
+            Statement::DropIndex { name, .. } => ("index", name.clone(), "drop"),
             Statement::InsertInto { target, .. } => ("stream", quoted(target), "create"),
             Statement::DropSource { kind, name, .. } => (source(*kind), name.clone(), "drop"),
             Statement::AlterSource { kind, name, .. } => (source(*kind), name.clone(), "alter"),

@@ -30,6 +30,7 @@ use super::metastore::{CommandStatus, Metastore};
 use super::new_topic;
 use super::others::Others;
 use super::policy::{INSERT_VALUES, Policy};
+use super::pull::Indexes;
 use super::push::PushQueries;
 use super::queries::Queries;
 use super::readers::Readers;
@@ -111,6 +112,7 @@ pub(crate) struct Engine {
     /// Finds records by key in topics that no stream or table declares.
     pub(super) keys: KeyReader,
     pub(super) topic_checks: TopicChecks,
+    pub(super) indexes: Indexes,
     producer: Producer,
     /// Places for statements: [`MAX_STATEMENTS`].
     places: Arc<Semaphore>,
@@ -141,12 +143,15 @@ impl Engine {
         writer.set("linger.ms", "0")?;
         let producer = Producer::with_cluster(writer, cluster.clone())?;
         let log = Arc::new(ServerLog::default());
-        let queries = Queries::new(&mut config, Arc::clone(&functions), registry.clone(), Arc::clone(&log));
+        let queries =
+            Queries::new(&mut config, Arc::clone(&functions), registry.clone(), Arc::clone(&log), journal.clone());
+        let readers = Readers::new(budget.share());
         Ok(Self {
+            indexes: Indexes::new(readers.limit),
             keys: KeyReader::new(&cluster),
             topic_checks: TopicChecks::default(),
             admin: Admin::with_cluster(cluster),
-            readers: Readers::new(budget.share()),
+            readers,
             rights: config.rights.clone(),
             policy: Policy::new(&config.properties)?,
             config,
@@ -170,7 +175,7 @@ impl Engine {
     }
 
     /// Runs the queries of the metastore until the server stops.
-    pub(crate) async fn run(&self) {
+    pub(crate) async fn run(self: &Arc<Self>) {
         let mut phases = self.phase.subscribe();
         let mut membership = Membership::new(&self.config.service_id, self.config.host(), self.config.command_topic());
         tokio::select! {
@@ -178,6 +183,9 @@ impl Engine {
             _ = phases.wait_for(|phase| *phase == Phase::Stopping) => {}
             () = self.follow() => {}
             () = self.queries.watch() => {}
+            () = Box::pin(self.replace_views()) => {}
+            () = Box::pin(self.delete_staging_topics()) => {}
+            () = Box::pin(self.maintain_indexes()) => {}
             () = self.queries.watch_inputs(&self.admin) => {}
             () = self.queries.guard_disks(&self.admin) => {}
             () = membership.maintain(self.admin.cluster(), self.journal.clone()) => {}
@@ -343,10 +351,13 @@ impl Engine {
         }
         let subjects = schemas::subjects(&self.journal.state().catalog, deleted.as_slice(), &actor);
         let registry = if subjects.is_empty() { None } else { self.schemas_of(&actor)? };
-        let policy = self.policy.clone();
+        let (policy, statement) = (self.policy.clone(), parsed.statement.clone());
         let check = move |state: &Metastore| {
             match &parsed.statement {
-                Statement::ChangeQuery { query, .. } => state.check_change(&actor, query.as_deref())?,
+                Statement::ChangeQuery { query, change } => {
+                    state.check_change(&actor, query.as_deref())?;
+                    state.changed_queries(*change, query.as_deref())?;
+                }
                 // Another statement may have changed what this one reads since it was prepared.
                 statement if is_planned(statement) => {
                     policy
@@ -369,11 +380,16 @@ impl Engine {
             self.delete_topics(&[topic]).await.map_err(explained)?;
             schemas::delete(registry, &subjects).await.map_err(explained)?;
         }
+        match (&statement, &status.query) {
+            (Statement::CreateIndex(create), _) => warning = Box::pin(self.await_index(&create.name)).await,
+            (Statement::CreateView(_), Some(query)) => warning = self.await_replacement(query).await.or(warning),
+            _ => {}
+        }
         Ok((id, status, view.into_iter().flat_map(|view| view.warnings).chain(warning).collect()))
     }
 
     /// Writes a command if the newest state passes `check`. Omits start offsets that make its record too large.
-    async fn write_command(
+    pub(super) async fn write_command(
         &self,
         id: &CommandId,
         mut command: Command,
@@ -433,11 +449,13 @@ impl Engine {
     ) -> Result<Option<String>, Fault> {
         let plan = state.plan_for(actor, parsed, settings, Some(topics), 0)?;
         self.check_topics(&plan, &state.catalog).await?;
-        if let Some(topic) = plan.topic.as_ref().filter(|_| parsed.statement.as_materialized_view().is_some()) {
+        if plan.query.as_ref().is_some_and(|query| query.is_view()) {
             let brokers = self.admin.describe_cluster().await?.brokers.len();
             self.queries.thread_limits.admit(state.queries.len(), brokers).map_err(Fault::statement)?;
             Box::pin(self.check_servers_run_views()).await?;
-            Box::pin(self.check_view_topic(&topic.name, topics)).await?;
+            if let Some(topic) = &plan.topic {
+                Box::pin(self.check_view_topic(&topic.name, topics)).await?;
+            }
         }
         if let Statement::InsertInto { target, .. } = &parsed.statement
             && let Some(sink) = state.catalog.source(target)

@@ -7,6 +7,7 @@ use ottla_client::ConsumerRecord;
 use ottla_journal::Replayed;
 
 use super::command::{Command, CommandId};
+use super::replacement::Replacement;
 use super::session;
 use crate::ast::{Parsed, QueryChange, Statement};
 use crate::catalog::{Catalog, StatementError};
@@ -23,6 +24,10 @@ pub(crate) struct PersistentQuery {
     pub(crate) settings: Arc<Settings>,
     /// Its statement.
     pub(crate) text: String,
+    /// The first unique columns of its materialized view.
+    pub(crate) unique_columns: Vec<String>,
+    /// Set if it replaces the query of a materialized view.
+    pub(crate) replacement: Option<Replacement>,
 }
 
 impl PersistentQuery {
@@ -97,11 +102,16 @@ impl Metastore {
         };
         let inherited = replaced.map(|earlier| settings.with_rules_of(&earlier.settings));
         let settings = inherited.as_ref().unwrap_or(settings);
-        Planner { catalog: &self.catalog, functions: &self.functions, settings, topics }.plan(parsed, number)
+        let plan =
+            Planner { catalog: &self.catalog, functions: &self.functions, settings, topics }.plan(parsed, number)?;
+        self.check_replacements(&plan, topics).map(|()| plan)
     }
 
     /// Executes a command. Returns what ksqlDB says about it, and the query that it starts.
     pub(crate) fn execute(&mut self, command: &Command) -> Result<(String, Option<String>), StatementError> {
+        if let Some(step) = &command.replacement_step {
+            return self.advance(step);
+        }
         let parsed = parse(&command.statement, self.catalog.types(), &Variables::new());
         let parsed = parsed.map_err(|error| StatementError::new(error.to_string()))?;
         let [parsed] = parsed.as_slice() else {
@@ -133,19 +143,24 @@ impl Metastore {
             // The new query takes over the group and the internal topics.
             Arc::new(settings.with_defaults_of(&earlier.settings))
         });
+        let view = plan.query.as_ref().map(QueryPlan::materialized_view).transpose()?.flatten();
+        let unique_columns = view.map(|view| view.definition.plan.unique_columns()).unwrap_or_default();
+        let replacement = self.replacement_of(&plan);
         let message = plan.apply(&mut self.catalog)?;
         let started = plan.query.map(|plan| {
             let id = plan.id.clone();
             let text = parsed.text.clone();
             self.ended.remove(&id);
             self.since.insert(id.clone(), self.next_number);
-            self.queries.insert(id.clone(), Arc::new(PersistentQuery { plan, settings, text }));
+            self.queries
+                .insert(id.clone(), Arc::new(PersistentQuery { plan, settings, text, unique_columns, replacement }));
             id
         });
         // A dropped stream ends the query that wrote it.
         let known = self.catalog.queries();
         let ended = self.queries.extract_if(.., |id, _| !known.contains_key(id));
-        self.ended.extend(ended.map(|(id, query)| (id, query.application())));
+        self.ended
+            .extend(ended.flat_map(|(id, query)| query.stopped_query().into_iter().chain([(id, query.application())])));
         self.paused.retain(|id| known.contains_key(id));
         self.since.retain(|id, _| known.contains_key(id));
         Ok((message, started))
@@ -165,12 +180,23 @@ impl Metastore {
         }
     }
 
+    /// As [`Self::queries_of`], unless one of them does not allow the change.
+    pub(crate) fn changed_queries(
+        &self,
+        change: QueryChange,
+        query: Option<&str>,
+    ) -> Result<Vec<String>, StatementError> {
+        let ids = self.queries_of(query)?;
+        ids.iter().filter(|_| change == QueryChange::Terminate).try_for_each(|id| self.check_not_switching(id))?;
+        Ok(ids)
+    }
+
     fn change_query(
         &mut self,
         change: QueryChange,
         query: Option<&str>,
     ) -> Result<(String, Option<String>), StatementError> {
-        for id in self.queries_of(query)? {
+        for id in self.changed_queries(change, query)? {
             match change {
                 QueryChange::Terminate => {
                     let query = self.queries.remove(&id);

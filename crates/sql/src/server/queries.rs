@@ -10,7 +10,9 @@ use futures_util::future::join_all;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect_api::SchemaStore;
 use ottla_env::error_class::DataError;
+use ottla_env::time::Instant;
 use ottla_env::{fs, task, time};
+use ottla_journal::Journal;
 use ottla_registry_client::Registry as RegistryClient;
 use ottla_streams::runtime::{
     Handlers, KafkaStreams, ProductionExceptionResponse, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse,
@@ -28,6 +30,7 @@ use super::log::ServerLog;
 use super::metastore::{Metastore, PersistentQuery};
 use super::new_topic::{NO_LIMIT, TIMESTAMP_LIMIT};
 use super::policy;
+use super::replacement::create_staging_topic;
 use super::running::Running;
 use super::schemas::Prefetch;
 use super::starts::Starts;
@@ -39,10 +42,14 @@ use crate::catalog::StatementError;
 use crate::functions::Registry;
 use crate::planner::{QueryPlan, Settings};
 use crate::registry::QueryRegistry;
+use crate::relational::STAGING_TOPIC;
 use crate::topology::{AggregateError, Environment, build, report_volatile_groups, view};
 
 /// Time for a query to commit when it ends.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(30);
+/// How long the scans of a view can delay its replacement.
+const SCAN_PATIENCE: Duration = Duration::from_secs(30);
+const SCAN_PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs the persistent queries of the metastore.
 pub(crate) struct Queries {
@@ -70,6 +77,7 @@ pub(crate) struct Queries {
     registry: Option<Arc<RegistryClient>>,
     prefetch: Prefetch,
     log: Arc<ServerLog>,
+    journal: Journal<Metastore>,
 }
 
 impl fmt::Debug for Queries {
@@ -85,6 +93,7 @@ impl Queries {
         functions: Arc<Registry>,
         registry: Option<Arc<RegistryClient>>,
         log: Arc<ServerLog>,
+        journal: Journal<Metastore>,
     ) -> Self {
         let state = QueryState::open(config);
         let starts = Starts::read(state.starts());
@@ -114,6 +123,7 @@ impl Queries {
             registry,
             prefetch: Prefetch::default(),
             log,
+            journal,
         }
     }
 
@@ -172,7 +182,7 @@ impl Queries {
             let ended = running.extract_if(.., |id, running| !is_current(id, running));
             ended.collect()
         };
-        let ends = ended.iter().map(|(id, running)| self.end(running, admin, metastore.ended.contains_key(id)));
+        let ends = ended.iter().map(|(_, running)| self.end(running, admin, metastore));
         join_all(ends).await;
         // A query that takes the place of another one opens its stores.
         drop(ended);
@@ -193,7 +203,7 @@ impl Queries {
                     false if streams.is_paused() => streams.resume(),
                     _ => {}
                 },
-                Err(_) => all_run &= running.is_stopped,
+                Err(_) => all_run &= running.is_stopped || query.is_switching(),
             }
         }
         let all = Vec::from_iter(metastore.queries.keys().filter_map(|id| self.get(id)));
@@ -282,7 +292,15 @@ impl Queries {
         since: u64,
     ) -> Arc<Running> {
         let id = &query.plan.id;
-        let fetched = self.prefetch.run(self.schemas.as_ref(), query.plan.schema_ids()).await;
+        if query.is_switching() {
+            let waiting = Arc::new(Running::new(query, since, Err("the view is switching to its result".to_owned())));
+            self.running.lock().insert(id.clone(), Arc::clone(&waiting));
+            return waiting;
+        }
+        let mut fetched = self.prefetch.run(self.schemas.as_ref(), query.plan.schema_ids()).await;
+        if query.is_staged() && fetched.is_ok() {
+            fetched = Box::pin(create_staging_topic(admin, query)).await.map_err(|error| error.to_string());
+        }
         let load = Load { queries: metastore.queries.len(), additional: self.additional_threads_beside(id) };
         let settings = self.settings_of(query);
         let threads = Box::pin(self.thread_limits.choose(admin, &query.plan, &settings, load)).await;
@@ -379,7 +397,8 @@ impl Queries {
 
     /// The properties that a query runs with: its stored ones, and this server's defaults for Kafka Streams.
     pub(super) fn settings_of(&self, query: &PersistentQuery) -> Settings {
-        self.streams.clone().into_iter().chain(query.settings.properties().clone()).collect()
+        let staging = query.is_staged().then(|| (STAGING_TOPIC.to_owned(), query.staging_topic()));
+        self.streams.clone().into_iter().chain(query.settings.properties().clone()).chain(staging).collect()
     }
 
     fn application(&self, query: &Arc<PersistentQuery>, since: u64, threads: Option<usize>) -> Result<Running, String> {
@@ -414,6 +433,11 @@ impl Queries {
             view_settings::BEFORE_VIEW.get().into_iter().for_each(|prepare| prepare());
             // A record that is left out would make the view wrong for good.
             handlers = handlers.on_production_exception(|_, _| ProductionExceptionResponse::Fail);
+            if !self.is_headless {
+                let (journal, query) = (self.journal.clone(), Arc::clone(query));
+                handlers =
+                    handlers.after_join(move || super::views::check_current(journal.clone(), Arc::clone(&query)));
+            }
         }
         if let Some(registry) = registry.clone() {
             handlers = handlers.before_restart(move || Arc::clone(&registry).await_recovery());
@@ -434,9 +458,21 @@ impl Queries {
     }
 
     /// Ends a query. One that a statement has ended leaves no stores, no internal topics and no group.
-    async fn end(&self, running: &Running, admin: &Admin, is_terminated: bool) {
+    async fn end(&self, running: &Running, admin: &Admin, metastore: &Metastore) {
+        let (id, began) = (&running.query.plan.id, Instant::now());
+        let is_terminated = metastore.ended.contains_key(id);
+        let is_replaced =
+            metastore.queries.values().any(|other| other.stopped_query().is_some_and(|(own, _)| own == *id));
+        // The topic of the view receives the new rows only after all servers have left the group of this query.
+        while is_replaced && Arc::strong_count(&running.is_replaced) > 1 && began.elapsed() < SCAN_PATIENCE {
+            time::sleep(SCAN_PAUSE).await;
+        }
+        running.is_replaced.store(is_replaced, Ordering::Relaxed);
         close(running).await;
-        if !is_terminated {
+        if running.query.is_staged() {
+            self.is_clean.store(false, Ordering::Relaxed);
+        }
+        if !is_terminated && !is_replaced {
             return;
         }
         self.log.forget(&running.query.plan.id);
@@ -448,6 +484,9 @@ impl Queries {
             tracing::warn!(%error, directory = %directory.display(), "cannot delete the stores of a terminated query");
         }
         Box::pin(running.standby.remove(admin, &application)).await;
+        if !is_terminated {
+            return;
+        }
         let schemas = self.schemas.as_deref().filter(|_| running.query.plan.uses_registry());
         if let Err(error) = clean_up(admin, schemas, &application).await {
             self.is_clean.store(false, Ordering::Relaxed);

@@ -20,7 +20,7 @@ const SERVER_CONNECTIONS: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Readers {
     places: Arc<Semaphore>,
-    limit: usize,
+    pub(super) limit: usize,
 }
 
 impl Readers {

@@ -46,6 +46,12 @@ impl StateSources {
         sources
     }
 
+    /// Adds a topic whose ID is not stored.
+    pub(super) fn with(mut self, topic: Option<String>) -> Self {
+        self.topics.extend(topic.map(|topic| (topic, None)));
+        self
+    }
+
     /// Adds the tables below a step, and the streams whose rows reach an aggregation or a stream-stream join.
     fn add(&mut self, step: &Step, reaches_state: bool) {
         if let Operation::Source(source) = &step.operation

@@ -24,6 +24,7 @@ use super::warnings;
 /// The member of `/clusterStatus?own` that has a server's [`QueryReport`]s.
 pub(super) const QUERIES: &str = "queryReports";
 pub(super) const QUERY_FAILED: &str = "query_failed";
+pub(super) const VIEW_CATCHING_UP: &str = "view_catching_up";
 /// The time for another server to describe itself.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a report waits for new queries to start.
@@ -102,11 +103,7 @@ impl Reports {
             warnings::read(&query.warnings).into_iter().map(locate)
         });
         let history = self.history.get(id).map(|percent| {
-            Diagnostic::warning(
-                "view_catching_up",
-                id,
-                format!("{id} has processed {percent}% of the existing records"),
-            )
+            Diagnostic::warning(VIEW_CATCHING_UP, id, format!("{id} has processed {percent}% of the existing records"))
         });
         states.chain(history).chain(changelogs.into_iter().map(retention)).chain(reported)
     }

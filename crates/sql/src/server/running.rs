@@ -53,11 +53,16 @@ pub(crate) struct Running {
     pub(super) state_sources: Mutex<StateSources>,
     /// Why the rows of a materialized view are wrong, and must not be read.
     pub(super) invalid: OnceLock<String>,
+    /// Why the switch of a view to this query has failed last.
+    pub(super) switch_error: Mutex<Option<String>>,
+    /// Each scan of its view has a clone. It is set once the topic may receive the rows of a replacement.
+    pub(super) is_replaced: Arc<AtomicBool>,
 }
 
 impl Running {
     /// A query that runs, or the reason why it does not.
     pub(super) fn new(query: &Arc<PersistentQuery>, since: u64, streams: Result<KafkaStreams, String>) -> Self {
+        let staging = query.is_staged().then(|| query.staging_topic());
         Self {
             query: Arc::clone(query),
             since: AtomicU64::new(since),
@@ -75,8 +80,10 @@ impl Running {
             standby: StandbySetting::default(),
             disk: None,
             offline: Mutex::default(),
-            state_sources: StateSources::of(&query.plan, Some(&query.settings)).into(),
+            state_sources: StateSources::of(&query.plan, Some(&query.settings)).with(staging).into(),
             invalid: OnceLock::new(),
+            switch_error: Mutex::default(),
+            is_replaced: Arc::default(),
         }
     }
 
@@ -97,7 +104,7 @@ impl Running {
                 self.since.store(since, Ordering::Relaxed);
                 true
             }
-            Err(_) => self.is_stopped && is_held(),
+            Err(_) => self.query.is_switching() || self.is_stopped && is_held(),
         }
     }
 
@@ -176,6 +183,9 @@ impl Running {
             _ => streams.failure(),
         };
         match &self.streams {
+            Err(error) if let Some(cause) = &*self.switch_error.lock() => {
+                Some(format!("{error}, which has failed: {cause}"))
+            }
             Err(error) => Some(error.clone()),
             Ok(streams) if self.waiting(streams).is_some() => self.waiting(streams),
             Ok(streams) => current(streams).map(|error| match error {
@@ -199,6 +209,7 @@ impl Running {
     pub(crate) fn status(&self) -> &'static str {
         match &self.streams {
             Err(_) if self.is_stopped => "STOPPED",
+            Err(_) if self.query.is_switching() => "WAITING",
             Err(_) => "ERROR",
             Ok(streams) => match streams.state() {
                 State::PendingError | State::Error => "ERROR",

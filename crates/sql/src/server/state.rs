@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::config::{SqlConfig, StateMax};
 use super::disk_rules::MAX_BYTES;
+use super::temporary::TemporaryStores;
 
 /// The property with the directory, as queries read it.
 const DIRECTORY: &str = "ksql.streams.state.dir";
@@ -18,6 +19,8 @@ const OWN_DIRECTORY: &str = "ottla.sql.state.dir";
 const MAX_MEMORY: &str = "ottla.sql.state.memory.max.bytes";
 /// Ends the name of the file that the server of a service locks. The prefix of the service precedes it.
 const LOCK: &str = "lock";
+/// Ends the name of the directory with the temporary stores of a service.
+const TEMPORARY: &str = "temporary";
 
 /// Where the persistent queries of a server have their state, and how much of it there may be.
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub(super) struct QueryState {
     /// What the names of all that is in the directory begin with.
     prefix: String,
     pub(super) budget: StateBudget,
+    pub(super) temporary: TemporaryStores,
     /// Held until the queries have ended.
     lock: Mutex<Option<FileLock>>,
 }
@@ -53,7 +57,14 @@ impl QueryState {
         let memory = limit(config.state_memory_max_bytes, MAX_MEMORY);
         ottla_connect_api::converters::memory::reserve_with(ottla_streams::runtime::work_memory::reserve);
         let budget = StateBudget::new(disk, memory, config.state_max_files);
-        Self { directory, prefix, budget, lock: Mutex::new(lock) }
+        let temporary = directory.as_ref().map(|directory| directory.join(format!("{prefix}{TEMPORARY}")));
+        Self {
+            temporary: TemporaryStores::new(temporary, budget.clone()),
+            directory,
+            prefix,
+            budget,
+            lock: Mutex::new(lock),
+        }
     }
 
     /// The file that [`Starts`](super::starts::Starts) writes.
@@ -77,8 +88,8 @@ impl QueryState {
         let locks = entries.iter().filter(|entry| !entry.is_dir).filter_map(|entry| entry.name.strip_suffix(LOCK));
         let others: Vec<&str> = locks.filter(|prefix| prefix.len() > self.prefix.len()).collect();
         let is_own = |name: &str| name.starts_with(&self.prefix) && !others.iter().any(|other| name.starts_with(other));
-        let is_left =
-            |entry: &&fs::DirEntry| entry.is_dir && is_own(&entry.name) && !applications.contains(&entry.name);
+        let is_used = |name: &String| applications.contains(name) || name.strip_prefix(&self.prefix) == Some(TEMPORARY);
+        let is_left = |entry: &&fs::DirEntry| entry.is_dir && is_own(&entry.name) && !is_used(&entry.name);
         for entry in entries.iter().filter(is_left) {
             match fs::remove_dir_all(directory.join(&entry.name)) {
                 Ok(()) => {

@@ -11,11 +11,12 @@ use ottla_client::{ErrorCode, TopicPartition};
 use ottla_env::diagnostic::{Diagnostic, Severity};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
+use ottla_journal::Journal;
 use ottla_streams::RecordCounts;
 
 use super::engine::{Engine, Session};
 use super::fault::Fault;
-use super::metastore::PersistentQuery;
+use super::metastore::{Metastore, PersistentQuery};
 use super::pull::Asked;
 use super::view_settings::view_session;
 use super::warnings::count_warnings;
@@ -38,6 +39,20 @@ const MIN_DELAY: Duration = Duration::from_secs(1);
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The offsets that a partition can be behind although it has no unprocessed record: transaction markers.
 const MARKER_OFFSETS: i64 = 4;
+
+/// How long a server that has joined the group of a view waits for the command topic.
+const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Fails if a query has been stopped. A server that was cut off from the brokers must not write the rows of a replaced
+/// view. An unavailable command topic does not stop the view.
+pub(super) async fn check_current(journal: Journal<Metastore>, query: Arc<PersistentQuery>) -> Result<(), String> {
+    let _ = time::timeout(JOURNAL_TIMEOUT, journal.refresh()).await;
+    let is_same = |now: &Arc<PersistentQuery>| !now.is_switching() && now.is_staged() == query.is_staged();
+    match journal.state().queries.get(&query.plan.id).is_some_and(is_same) {
+        true => Ok(()),
+        false => Err("the view was replaced or dropped".to_owned()),
+    }
+}
 
 /// A new view that has been planned.
 pub(super) struct NewView {
@@ -87,9 +102,12 @@ impl Engine {
             return Ok(None);
         };
         let mut view = NewView { session: view_session(session)?, definition: None, warnings: Vec::new() };
-        if state.catalog.source(&create.name).is_some() {
+        let replaced = state.changed_view(&parsed.statement);
+        if state.catalog.source(&create.name).is_some() && replaced.is_none() {
             return Ok(Some(view));
         }
+        access::check(actor, Operation::Write, replaced.map(|view| view.topic.name.as_str()))?;
+        let checks_history = replaced.is_some() && !accepts_incomplete_tables(create);
         let (settings, mut inferred) = (self.settings(&view.session), InferredTopics::new());
         for Reference { name, ref text, .. } in references(&create.query, &state.catalog) {
             if let Some(source) = state.catalog.source(&name) {
@@ -97,6 +115,9 @@ impl Engine {
                 access::check(actor, Operation::Read, [source.topic.name.as_str()])?;
                 if !accepts_incomplete_tables(create) {
                     Box::pin(self.check_complete(source)).await?;
+                }
+                if checks_history && source.kind == SourceKind::Stream {
+                    Box::pin(self.check_history(&source.topic.name)).await?;
                 }
             } else if let Some((topic, warning)) = self.topic_of(&name, text, actor).await? {
                 access::check(actor, Operation::Read, [topic.as_str()])?;
@@ -112,6 +133,9 @@ impl Engine {
                         "The topic {topic} is compacted, so its old records can disappear. Declare it with CREATE TABLE \
                          to read the latest record of each key, or with CREATE STREAM to read all."
                     )));
+                }
+                if checks_history {
+                    Box::pin(self.check_history(&topic)).await?;
                 }
                 let found = Box::pin(self.infer_topic(&name, &topic, &settings)).await?;
                 if let Some(note) = found.inferred.note {
@@ -153,6 +177,26 @@ impl Engine {
                  again to a compacted topic, or create the view WITH ({ALLOW_INCOMPLETE}=true).",
                 source.name, range.start
             ))),
+        }
+    }
+
+    /// Refuses the replacement of a view over a stream that no longer has all its records.
+    async fn check_history(&self, topic: &str) -> Result<(), Fault> {
+        let is_compacted = self.is_compacted(topic).await.ok_or_else(|| self.silent_cluster())?;
+        match is_compacted || self.offset_ranges(&[topic.to_owned()]).await?.values().any(|range| range.start > 0) {
+            false => Ok(()),
+            true => Err(Fault::statement(format!(
+                "The replacement cannot read the whole history: retention or compaction has removed records of the \
+                 topic {topic}. WITH ({ALLOW_INCOMPLETE}=true) accepts a result without them."
+            ))),
+        }
+    }
+
+    /// Whether no server runs the query of a group.
+    pub(super) async fn has_no_members(&self, group: &str) -> Result<bool, ottla_client::Error> {
+        match self.admin.describe_streams_group(group).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(true),
+            found => Ok(found?.members.is_empty()),
         }
     }
 
@@ -256,11 +300,7 @@ impl Engine {
     pub(super) async fn await_drop(&self, query: &PersistentQuery) -> Option<Diagnostic> {
         let (id, group, began) = (&query.plan.id, query.application(), Instant::now());
         let cause = loop {
-            let is_stopped = self.queries.get(id).is_none()
-                && match self.admin.describe_streams_group(&group).await {
-                    Ok(found) => found.members.is_empty(),
-                    Err(error) => error.code() == Some(ErrorCode::GroupIdNotFound),
-                };
+            let is_stopped = self.queries.get(id).is_none() && self.has_no_members(&group).await.unwrap_or(false);
             let cause = match is_stopped {
                 true => match clean_up::clean_up(&self.admin, None, &group).await.err()? {
                     error if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => break error.to_string(),

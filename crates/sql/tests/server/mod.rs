@@ -30,6 +30,7 @@ mod subqueries;
 mod support;
 mod threads;
 mod value_checks;
+mod view_serving;
 mod view_sources;
 mod views;
 mod ways;

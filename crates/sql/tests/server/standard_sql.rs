@@ -211,3 +211,20 @@ fn a_likely_mistake_keeps_its_meaning_and_gets_the_right_spelling() {
         sql.server.stop().await;
     });
 }
+
+#[test]
+fn a_numeric_sum_is_exact_with_mixed_scales_and_beyond_128_bits() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        let sum = |values: &str| format!("SUM(x::NUMERIC)::TEXT FROM UNNEST(ARRAY[{values}]) AS t(x)");
+        let large = "9".repeat(38);
+        let cases = [
+            (sum("'1.5', NULL, '-0.250', '2'"), "3.250".to_owned()),
+            (sum(&format!("'0.5', '{large}', '{large}', '1.50'")), format!("2{}.00", "0".repeat(38))),
+        ];
+        for (query, expected) in cases {
+            check(&sql, json!({}), &[(&query, &format!(r#"["{expected}"]"#))]).await;
+        }
+        sql.server.stop().await;
+    });
+}

@@ -17,7 +17,7 @@ use super::collector::ProductionExceptionHandler;
 use super::config::StreamsConfig;
 use super::failure::Failure;
 use super::group::group_task;
-use super::handlers::BeforeRestart;
+use super::handlers::{AfterJoin, BeforeRestart};
 use super::start_offsets::StartOffsets;
 use super::state::{State, StateKeeper};
 use super::tasks::TaskPhase;
@@ -45,6 +45,7 @@ pub(crate) struct Application {
     pub(crate) on_production_exception: Option<ProductionExceptionHandler>,
     pub(crate) on_restore: Option<RestoreListener>,
     pub(crate) before_restart: Option<BeforeRestart>,
+    pub(crate) after_join: Option<AfterJoin>,
     pub(crate) state: Arc<StateKeeper>,
     /// What the application was told to do.
     pub(crate) orders: watch::Sender<Orders>,

@@ -28,6 +28,8 @@ pub enum UncaughtExceptionResponse {
 /// Decides what follows when a thread has ended with an error.
 pub type UncaughtExceptionHandler = Arc<dyn Fn(&RuntimeError) -> UncaughtExceptionResponse + Send + Sync>;
 
+pub(crate) type AfterJoin = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
+
 pub(crate) type BeforeRestart = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
 
 /// The functions with which an application decides about errors, and hears of changes. Without a handler an error
@@ -44,6 +46,7 @@ pub(crate) type BeforeRestart = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = ()> 
 pub struct Handlers {
     pub(crate) uncaught: Option<UncaughtExceptionHandler>,
     pub(crate) before_restart: Option<BeforeRestart>,
+    pub(crate) after_join: Option<AfterJoin>,
     pub(crate) production: Option<ProductionExceptionHandler>,
     pub(crate) deserialization: Option<DeserializationExceptionHandler>,
     pub(crate) processing: Option<ProcessingExceptionHandler>,
@@ -104,6 +107,16 @@ impl Handlers {
     #[must_use]
     pub fn on_restore(self, listener: impl Fn(&RestoreProgress) + Send + Sync + 'static) -> Self {
         Self { restore: Some(Arc::new(listener)), ..self }
+    }
+
+    /// Runs a check whenever a thread has joined the group, before it starts tasks. An error ends the thread.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after_join<F: Future<Output = Result<(), String>> + Send + 'static>(
+        self,
+        check: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self {
+        Self { after_join: Some(Arc::new(move || Box::pin(check()))), ..self }
     }
 
     /// Delays the replacement of a failed thread until a future has completed.

@@ -134,6 +134,7 @@ impl KafkaStreams {
             on_production_exception: handlers.production,
             on_restore: handlers.restore,
             before_restart: handlers.before_restart,
+            after_join: handlers.after_join,
             state,
             orders: watch::Sender::new(Orders::default()),
             threads: Mutex::default(),

@@ -364,7 +364,7 @@ fn destructive(statement: &str, variables: &Variables) -> Option<String> {
     }
     match parse(statement, &Types::new(), variables).unwrap_or_default().pop().map(|parsed| parsed.statement) {
         Some(Statement::DropSource { delete_topic: false, .. } | Statement::DropType { .. }) => None,
-        Some(Statement::DropView { is_materialized: false, .. }) => None,
+        Some(Statement::DropView { is_materialized: false, .. } | Statement::DropIndex { .. }) => None,
         Some(Statement::DropView { name, .. }) => {
             Some(format!("DROP MATERIALIZED VIEW {name}, which deletes its topic"))
         }

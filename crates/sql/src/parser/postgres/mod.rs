@@ -63,10 +63,13 @@ pub(super) struct Postgres<'a> {
 pub(crate) struct Found {
     /// The highest number of a parameter.
     pub(crate) parameters: usize,
+    /// How often parameters occur.
+    pub(crate) parameter_uses: usize,
     /// The parameters of `LIMIT` and `OFFSET`, from 0.
     pub(crate) counts: Vec<usize>,
     /// The size of the values that have replaced parameters.
     pub(crate) parameter_bytes: usize,
+    pub(crate) reads_pg_index: bool,
     /// The quoted aliases in upper case, which clients expect unchanged.
     pub(crate) upper_aliases: Vec<String>,
 }
@@ -155,6 +158,7 @@ impl Parser<'_> {
         let name = format!("{}.{table}", schema.unwrap_or(PG_CATALOG));
         (schema.is_some() || dialect.system_table(&name).is_some()).then(|| {
             self.skip(at + 1);
+            self.postgres.iter_mut().for_each(|postgres| postgres.found.reads_pg_index |= table == "pg_index");
             Table::Aliased(Box::new(Table::Named(name)), Alias { name: table.to_uppercase(), columns: Vec::new() })
         })
     }
@@ -167,6 +171,7 @@ impl Parser<'_> {
             return Err(self.invalid("There is no such parameter"));
         };
         postgres.found.parameters = postgres.found.parameters.max(number);
+        postgres.found.parameter_uses += 1;
         let value = postgres.values.get(number - 1).cloned();
         if let Some(Expression::Literal(literal)) = value.as_ref().map(Expression::uncast) {
             postgres.found.parameter_bytes += literal.weight();

@@ -79,6 +79,7 @@ pub(super) struct Bound<'a> {
     pub(super) page: (u64, Option<u64>),
     pub(super) labels: Vec<String>,
     pub(super) has_wildcard: bool,
+    pub(super) reads_clock: bool,
     pub(super) parameters: BTreeMap<usize, SqlType>,
     /// The IDs of the columns that must not be removed even if they are unused.
     pub(super) pinned: BTreeSet<String>,
@@ -114,6 +115,7 @@ struct Binder<'a> {
     parameters: BTreeMap<usize, SqlType>,
     infers_parameters: bool,
     has_wildcard: bool,
+    reads_clock: std::cell::Cell<bool>,
     nesting: usize,
     nodes: usize,
     terms: usize,
@@ -142,6 +144,7 @@ pub(super) fn bind<'a>(
         parameters: BTreeMap::new(),
         infers_parameters: text.contains('$'),
         has_wildcard: false,
+        reads_clock: false.into(),
         nesting: 0,
         nodes: 0,
         terms: 0,
@@ -153,8 +156,20 @@ pub(super) fn bind<'a>(
     };
     let (node, order) = binder.sort_keys(relation.node, relation.order)?;
     let (root, result) = binder.symbols.named(node, relation.outputs)?;
+    let reads_clock = binder.reads_clock.get();
     let Binder { pinned, has_wildcard, parameters, symbols, .. } = binder;
-    Ok(Bound { root, result, order, page, labels: relation.labels, has_wildcard, parameters, pinned, symbols })
+    Ok(Bound {
+        root,
+        result,
+        order,
+        page,
+        labels: relation.labels,
+        has_wildcard,
+        reads_clock,
+        parameters,
+        pinned,
+        symbols,
+    })
 }
 
 impl Node {
@@ -392,7 +407,7 @@ fn literal(number: i64) -> Expression {
 }
 
 /// The operands of a chain of `AND` or of `OR`.
-pub(super) fn operands(condition: Expression, of: Operator) -> Vec<Expression> {
+pub(crate) fn operands(condition: Expression, of: Operator) -> Vec<Expression> {
     let (mut all, mut pending) = (Vec::new(), vec![condition]);
     while let Some(next) = pending.pop() {
         match next {
@@ -437,7 +452,7 @@ fn factored(disjunction: Expression) -> Vec<Expression> {
 }
 
 /// The expressions with an operator between them; `None` if there are none.
-pub(super) fn chain(operator: Operator, all: impl IntoIterator<Item = Expression>) -> Option<Expression> {
+pub(crate) fn chain(operator: Operator, all: impl IntoIterator<Item = Expression>) -> Option<Expression> {
     all.into_iter().reduce(|left, right| binary(operator, left, right))
 }
 

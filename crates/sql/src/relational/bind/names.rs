@@ -259,7 +259,7 @@ impl Binder<'_> {
     /// A view computes a row again to retract it, so its functions cannot depend on when they are called.
     fn volatile(&self, name: &str) -> Result<Option<Expression>> {
         match (self.purpose, current_time(name, 0).is_some()) {
-            (Purpose::Pull { now_ms, .. }, _) => Ok(current_time(name, now_ms)),
+            (Purpose::Pull { now_ms, .. }, _) => Ok(current_time(name, now_ms).inspect(|_| self.reads_clock.set(true))),
             (Purpose::View, true) => refuse(format!(
                 "{name} is not supported in a materialized view, which changes only with its input. Group by TUMBLE or \
                  HOP, and use {name} in the queries that read the view."

@@ -69,7 +69,8 @@ enum State {
 fn scaled_sum(number: &BigDecimal, digits: i128, scale: u32) -> Option<State> {
     let (own, own_scale) = number.as_bigint_and_scale();
     let (own, own_scale) = (own.to_i128()?, u32::try_from(own_scale).ok()?);
-    let raised = |digits: i128, by: u32| if by == 0 { Some(digits) } else { digits.checked_mul(10_i128.checked_pow(by)?) };
+    let raised =
+        |digits: i128, by: u32| if by == 0 { Some(digits) } else { digits.checked_mul(10_i128.checked_pow(by)?) };
     let greatest = scale.max(own_scale);
     let digits = raised(digits, greatest - scale)?.checked_add(raised(own, greatest - own_scale)?)?;
     Some(State::Scaled { digits, scale: greatest })

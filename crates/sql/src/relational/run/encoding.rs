@@ -33,7 +33,7 @@ const NULL: u8 = 16;
 const MICROS: u8 = 17;
 /// No type is nested more deeply.
 const MAX_DEPTH: usize = 200;
-pub(super) const DIGEST_BYTES: usize = 16;
+pub(crate) const DIGEST_BYTES: usize = 16;
 
 /// A byte with the sign and the length, and then the significant bytes.
 pub(super) fn put_int(out: &mut Vec<u8>, number: i64) {
@@ -181,6 +181,20 @@ pub(super) fn put_sort_keys(out: &mut Vec<u8>, keys: &[SortKey], row: &[Value]) 
     keys.iter().for_each(|key| key.put(out, &row[key.index]));
 }
 
+/// Whether [`put_comparable`] supports the values of a type.
+pub(crate) fn is_comparable(sql_type: &SqlType) -> bool {
+    !matches!(sql_type, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_))
+}
+
+/// Writes bytes that are equal if the values are, also for integers of different sizes and for different scales.
+pub(crate) fn put_comparable(out: &mut Vec<u8>, value: &Value) {
+    match value {
+        Value::Integer(number) => put_value(out, &Value::Bigint((*number).into())),
+        Value::Decimal(number) => put_numeric(out, number),
+        _ => put_value(out, value),
+    }
+}
+
 /// The sign, the number of digits before the point, and the digits without trailing zeros.
 fn put_numeric(out: &mut Vec<u8>, number: &BigDecimal) {
     let (digits, scale) = number.as_bigint_and_scale();
@@ -207,14 +221,14 @@ pub(super) fn is_identical(left: Option<&[Value]>, right: Option<&[Value]>) -> b
 }
 
 /// Identifies a row within a key. The hash is cryptographic, so that nobody can make one row replace another.
-pub(super) fn digest(bytes: &[u8]) -> [u8; DIGEST_BYTES] {
+pub(crate) fn digest(bytes: &[u8]) -> [u8; DIGEST_BYTES] {
     let mut digest = [0; DIGEST_BYTES];
     digest.copy_from_slice(&Sha256::digest(bytes)[..DIGEST_BYTES]);
     digest
 }
 
 /// The first key after all that begin with a prefix, which must have a byte below 255.
-pub(super) fn after(prefix: &[u8]) -> Vec<u8> {
+pub(crate) fn after(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix[..=prefix.iter().rposition(|byte| *byte < 0xff).unwrap_or(0)].to_vec();
     end.last_mut().into_iter().for_each(|last| *last += 1);
     end

@@ -18,13 +18,15 @@ const MAX_SAVEPOINTS: usize = 100;
 const IN_TRANSACTION: &str = "25001";
 const NO_TRANSACTION: &str = "25P01";
 
-/// The tag of a statement that defines a stream, a table or a view.
+/// The tag of a statement that defines a stream, a table, a view or an index.
 fn definition_tag(statement: &Statement) -> Result<String> {
     let noun = |kind: &SourceKind| if *kind == SourceKind::Table { "TABLE" } else { "STREAM" };
     let view = |is_materialized: bool| if is_materialized { "MATERIALIZED VIEW" } else { "VIEW" };
     Ok(match statement {
         Statement::CreateView(create) => format!("CREATE {}", view(create.is_materialized)),
         Statement::DropView { is_materialized, .. } => format!("DROP {}", view(*is_materialized)),
+        Statement::CreateIndex(_) => "CREATE INDEX".to_owned(),
+        Statement::DropIndex { .. } => "DROP INDEX".to_owned(),
         Statement::CreateSource(create) => format!("CREATE {}", noun(&create.kind)),
         Statement::AlterSource { kind, .. } => format!("ALTER {}", noun(kind)),
         Statement::DropSource { kind, .. } => format!("DROP {}", noun(kind)),
@@ -134,8 +136,13 @@ impl Session<'_> {
                 if self.transaction.is_some() {
                     self.notice("WARNING", IN_TRANSACTION, "there is already a transaction in progress")?;
                 }
-                let at_begin = self.settings.clone();
-                self.transaction.get_or_insert(Transaction { at_begin, savepoints: Vec::new(), has_failed: false });
+                let (at_begin, cursors) = (self.settings.clone(), self.portals.keys().cloned().collect());
+                self.transaction.get_or_insert(Transaction {
+                    at_begin,
+                    savepoints: Vec::new(),
+                    cursors,
+                    has_failed: false,
+                });
                 "BEGIN"
             }
             Command::SetTransaction { modes, is_default } => {
@@ -215,6 +222,7 @@ impl Session<'_> {
             self.settings.current = self.settings.committed.clone();
             return Ok("COMMIT");
         }
+        self.portals.retain(|name, _| transaction.cursors.contains(name));
         self.settings = transaction.at_begin;
         Ok("ROLLBACK")
     }

@@ -1,5 +1,7 @@
 //! The extended query protocol: prepared statements, and the portals that bind their parameters.
 
+use std::sync::Arc;
+
 use ottla_http::Counted;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
@@ -7,11 +9,14 @@ use pgwire::messages::extendedquery::{
 };
 
 use super::error::{CHANGED_COLUMNS, LIMIT_EXCEEDED, NOT_SUPPORTED, PROTOCOL_VIOLATION, PgError, Result};
+use super::lookups::Analysis;
 use super::parameters::Parameter;
-use super::results::{Cursor, ResultColumn};
+use super::results::{Columns, Cursor, ResultColumn};
 use super::session::Session;
 use super::values::is_binary;
+use crate::ast::Expression;
 use crate::parser::{Command, Found, UNNAMED};
+use crate::server::metastore::Metastore;
 use crate::server::waiting;
 use crate::types::SqlType;
 
@@ -23,13 +28,24 @@ const FREE_BYTES: usize = 1 << 10;
 const TREE_FACTOR: usize = 32;
 
 pub(super) struct Prepared {
-    text: String,
+    pub(super) text: String,
     parameters: Vec<Parameter>,
     /// `None` if it returns no rows.
-    columns: Option<Vec<ResultColumn>>,
+    columns: Option<Columns>,
     /// Whether the client may know these columns. It can remember those of any portal of a named statement.
     is_described: bool,
+    pub(super) analysis: Option<Analysis>,
     _counted: Counted,
+}
+
+fn placeholders(parameters: &[Parameter]) -> Vec<Expression> {
+    parameters.iter().enumerate().map(|(index, one)| one.placeholder(index)).collect()
+}
+
+impl Prepared {
+    pub(super) fn placeholders(&self) -> Vec<Expression> {
+        placeholders(&self.parameters)
+    }
 }
 
 pub(super) struct Portal {
@@ -38,7 +54,9 @@ pub(super) struct Portal {
     /// The format code of each column of the result, or one for all.
     pub(super) formats: Vec<i16>,
     /// The columns that its statement was described with.
-    expected: Option<Vec<ResultColumn>>,
+    pub(super) expected: Option<Columns>,
+    /// The name of its prepared statement, and the state of the catalog with which it was parsed.
+    pub(super) statement: Option<(String, Arc<Metastore>)>,
     /// Its rows, once they have been requested.
     pub(super) cursor: Option<Cursor>,
     /// Whether it outlives its transaction.
@@ -53,6 +71,7 @@ impl Portal {
             found,
             formats: Vec::new(),
             expected: None,
+            statement: None,
             cursor: None,
             is_held: false,
             counted: Counted::default(),
@@ -89,7 +108,7 @@ pub(super) fn no_statement(name: &str) -> PgError {
 }
 
 impl Session<'_> {
-    fn count(&self, bytes: usize) -> Result<Counted> {
+    pub(super) fn count(&self, bytes: usize) -> Result<Counted> {
         let mut counted = Counted::default();
         let outcome =
             waiting::count(self.engine.budget.memory(), &mut counted, bytes.saturating_sub(FREE_BYTES), "statement");
@@ -116,8 +135,7 @@ impl Session<'_> {
             ));
         }
         let mut parameters = type_oids.iter().map(|oid| Parameter::declared(*oid)).collect::<Result<Vec<_>>>()?;
-        let placeholders = Vec::from_iter(parameters.iter().enumerate().map(|(index, one)| one.placeholder(index)));
-        let (command, found) = self.parse(&query, &placeholders)?;
+        let (command, found) = self.parse(&query, &placeholders(&parameters))?;
         if found.parameters > 0 && matches!(command, Command::Statement(_)) {
             return Err(PgError::unsupported("A parameter in this statement"));
         }
@@ -127,10 +145,15 @@ impl Session<'_> {
         for (index, sql_type) in inferred {
             parameters.get_mut(index).into_iter().for_each(|parameter| parameter.infer(&sql_type));
         }
-        let sizes = columns.iter().flatten().map(ResultColumn::bytes).sum::<usize>() + size_of_val(&parameters[..]);
+        let sizes = columns.as_deref().unwrap_or_default().iter().map(ResultColumn::bytes).sum::<usize>()
+            + size_of_val(&parameters[..]);
         let _counted = self.count(name.len() + query.len() + sizes)?;
         let is_described = !name.is_empty();
-        self.prepared.insert(name, Prepared { text: query, parameters, columns, is_described, _counted });
+        for portal in self.portals.values_mut() {
+            portal.statement.take_if(|(own, _)| *own == name);
+        }
+        self.prepared
+            .insert(name, Prepared { text: query, parameters, columns, is_described, analysis: None, _counted });
         self.wire.send(&ParseComplete::new())
     }
 
@@ -148,13 +171,18 @@ impl Session<'_> {
         let values = values.map(|(index, (parameter, bytes))| {
             parameter.value(bytes.as_deref(), is_binary(formats, index), &mut digits)
         });
-        let (command, found) = self.parse(&prepared.text, &values.collect::<Result<Vec<_>>>()?)?;
-        let portal = Portal {
-            counted: self.count_text(&prepared.text, &found)?,
-            formats: bind.result_column_format_codes.clone(),
-            expected: prepared.columns.clone().filter(|_| prepared.is_described),
-            ..Portal::new(command, found)
+        let values = values.collect::<Result<Vec<_>>>()?;
+        let expected = prepared.columns.clone().filter(|_| prepared.is_described);
+        let portal = match self.look_up(bind, &values)? {
+            Some(portal) => portal,
+            None => {
+                let (text, state) = (&self.prepared[name].text, self.engine.journal.state());
+                let ((command, found), statement) =
+                    (self.parse(text, &values)?, bind.statement_name.clone().zip(Some(state)));
+                Portal { counted: self.count_text(text, &found)?, statement, ..Portal::new(command, found) }
+            }
         };
+        let portal = Portal { formats: bind.result_column_format_codes.clone(), expected, ..portal };
         self.add_portal(bind.portal_name.clone().unwrap_or_default(), portal)?;
         self.wire.send(&BindComplete::new())
     }

@@ -10,6 +10,7 @@ mod copy;
 mod error;
 mod execute;
 mod extended;
+mod lookups;
 mod parameters;
 mod results;
 mod session;

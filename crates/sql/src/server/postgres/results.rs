@@ -1,6 +1,7 @@
 //! Starts the commands that return rows, and sends these.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BufMut as _;
@@ -40,9 +41,11 @@ pub(super) struct ResultColumn {
     pub(super) wire: WireType,
 }
 
+pub(super) type Columns = Arc<[ResultColumn]>;
+
 /// The rows of a result. Dropping it ends their query.
 pub(super) struct Cursor {
-    columns: Vec<ResultColumn>,
+    columns: Columns,
     items: mpsc::Receiver<Item>,
     /// Whether the result is complete only with [`Item::End`].
     needs_end: bool,
@@ -68,15 +71,19 @@ impl ResultColumn {
     }
 }
 
-fn result_columns(columns: &[Column], found: &Found, spellings: &FieldSpellings) -> Vec<ResultColumn> {
+fn result_columns(columns: &[Column], found: &Found, spellings: &FieldSpellings) -> Columns {
     let fields = || columns.iter().map(|column| &column.field);
     let name =
         |name: &String| if found.upper_aliases.contains(name) { name.clone() } else { presented_among(name, fields()) };
-    fields().map(|field| ResultColumn::new(name(&field.name), &field.sql_type, spellings)).collect()
+    let all = fields().map(|field| ResultColumn::new(name(&field.name), &field.sql_type, spellings));
+    all.map(
+        |own| if found.reads_pg_index { ResultColumn { wire: own.wire.in_pg_index(&own.name), ..own } } else { own },
+    )
+    .collect()
 }
 
-fn text_column(name: &str) -> Vec<ResultColumn> {
-    vec![ResultColumn::new(name.to_owned(), &SqlType::String, &FieldSpellings::default())]
+fn text_column(name: &str) -> Columns {
+    Arc::new([ResultColumn::new(name.to_owned(), &SqlType::String, &FieldSpellings::default())])
 }
 
 fn is_explain(parsed: &Parsed) -> bool {
@@ -91,14 +98,18 @@ impl Cursor {
 
     /// A result with one column of text.
     fn of_lines(name: &str, lines: &[&str]) -> Self {
-        let (sender, items) = mpsc::channel(lines.len().max(1));
-        lines.iter().for_each(|line| _ = sender.try_send(Item::Row(vec![Value::string(line)])));
-        Self { columns: text_column(name), items, needs_end: false }
+        Self::of_rows(text_column(name), lines.iter().map(|line| vec![Value::string(line)]).collect())
+    }
+
+    pub(super) fn of_rows(columns: Columns, rows: Vec<Vec<Value>>) -> Self {
+        let (sender, items) = mpsc::channel(rows.len().max(1));
+        rows.into_iter().for_each(|row| _ = sender.try_send(Item::Row(row)));
+        Self { columns, items, needs_end: false }
     }
 }
 
 impl Session<'_> {
-    fn asked<'a>(&'a self, query: &'a StandardQuery) -> Asked<'a> {
+    pub(super) fn asked<'a>(&'a self, query: &'a StandardQuery) -> Asked<'a> {
         let asked = Asked::without_client(query, &self.settings.current.properties, &self.actor);
         Asked { login: self.identity.authorization.as_deref(), is_postgres: true, ..asked }
     }
@@ -130,7 +141,7 @@ impl Session<'_> {
         &self,
         command: &Command,
         found: &Found,
-    ) -> Result<(Option<Vec<ResultColumn>>, BTreeMap<usize, SqlType>)> {
+    ) -> Result<(Option<Columns>, BTreeMap<usize, SqlType>)> {
         let columns = match command {
             Command::Select(query) | Command::Declare { query, .. } | Command::Copy(query, _) => {
                 let (columns, parameters) = self.patiently(|| self.engine.describe_pull(self.asked(query))).await?;
@@ -162,15 +173,21 @@ impl Session<'_> {
     }
 
     /// Starts the command of a portal if it returns rows and has not started. Returns its columns.
-    pub(super) async fn open(&mut self, portal: &mut Portal) -> Result<Option<Vec<ResultColumn>>> {
+    pub(super) async fn open(&mut self, portal: &mut Portal) -> Result<Option<Columns>> {
         let cursor = match (portal.cursor.take(), &portal.command) {
             (Some(cursor), _) => cursor,
-            (_, Command::Select(query)) => self.start_query(query, &portal.found).await?,
+            (_, Command::Select(query)) => {
+                let cursor = Box::pin(self.start_query(query, &portal.found)).await?;
+                if let Some((statement, state)) = portal.statement.take() {
+                    Box::pin(self.analyze(&statement, &state, &cursor.columns)).await;
+                }
+                cursor
+            }
             (_, Command::Show(name)) => {
                 self.settings.current.get(name).map(|(name, value)| Cursor::of_lines(&name, &[&value]))?
             }
             (_, Command::Statement(parsed)) if is_explain(parsed) => {
-                let entity = self.run_statement(parsed).await?;
+                let entity = Box::pin(self.run_statement(parsed)).await?;
                 let plan = entity["queryDescription"]["executionPlan"].as_str().unwrap_or_default();
                 Cursor::of_lines(QUERY_PLAN, &Vec::from_iter(plan.lines()))
             }
@@ -237,7 +254,7 @@ impl Session<'_> {
             count += 1;
             limit::writable_row(&row, cursor.columns.iter().map(|column| &column.sql_type))
                 .map_err(PgError::of_query)?;
-            if row.iter().zip(&cursor.columns).any(|(value, column)| has_zero_byte(value, column)) {
+            if row.iter().zip(&*cursor.columns).any(|(value, column)| has_zero_byte(value, column)) {
                 let message =
                     r"PostgreSQL's text cannot have a zero byte. Remove it with REGEXP_REPLACE(text, '\x00', '', 'g')";
                 return Err(PgError::new("22021", message));

@@ -40,6 +40,8 @@ pub(super) struct Transaction {
     /// The settings at `BEGIN`, and at each savepoint.
     pub(super) at_begin: SettingsPair,
     pub(super) savepoints: Vec<(String, SettingsPair)>,
+    /// The cursors at `BEGIN`, which `ROLLBACK` keeps.
+    pub(super) cursors: Vec<String>,
     pub(super) has_failed: bool,
 }
 

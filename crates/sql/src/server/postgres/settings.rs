@@ -29,7 +29,7 @@ const LEVELS: [&str; 9] = ["debug5", "debug4", "debug3", "debug2", "debug1", "lo
 const MAX_PROPERTIES: usize = 100;
 const MAX_SETTING_BYTES: usize = 1_000;
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Settings {
     changed: BTreeMap<&'static str, String>,
     pub(super) properties: Session,

@@ -9,6 +9,7 @@ use bigdecimal::num_bigint::Sign;
 use super::results::ResultColumn;
 use crate::expression::standard_text;
 use crate::json::{self, Order};
+use crate::server::system::INT2_VECTOR;
 use crate::time::{DAY_MICROS, Span, microseconds, postgres_timestamp};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -56,6 +57,7 @@ pub(super) fn write_row(row: &[Value], columns: &[ResultColumn], formats: &[i16]
     for (index, (value, column)) in row.iter().zip(columns).enumerate() {
         with_length(value, out, |out| match value {
             _ if !is_binary(formats, index) || column.wire.base.name == "json" => write_text(value, column, out),
+            Value::Array(elements) if column.wire.base.name == INT2_VECTOR => write_vector(elements, out),
             Value::Array(elements) => write_array(elements, column.wire.base.oid, out),
             scalar => write_scalar(scalar, out),
         });
@@ -77,6 +79,9 @@ pub(super) fn write_text(value: &Value, ResultColumn { sql_type, wire, .. }: &Re
         Value::String(text) => out.extend_from_slice(text.as_bytes()),
         Value::Integer(number) => _ = write!(out, "{number}"),
         Value::Bigint(number) => _ = write!(out, "{number}"),
+        Value::Array(_) if wire.base.name == INT2_VECTOR => {
+            out.extend(standard_text(value, sql_type).trim_matches(['{', '}']).replace(',', " ").bytes());
+        }
         _ if wire.base.name == "json" => {
             let Ok(()) = json::append(
                 out,
@@ -99,6 +104,16 @@ fn write_array(elements: &[Value], element_oid: u32, out: &mut Vec<u8>) {
     let header = [dimensions, has_null.into(), element_oid, elements.len() as u32, 1];
     header[..if elements.is_empty() { 3 } else { 5 }].iter().for_each(|number| out.extend(number.to_be_bytes()));
     elements.iter().for_each(|element| with_length(element, out, |out| write_scalar(element, out)));
+}
+
+/// An array of `int2` whose first subscript is 0.
+fn write_vector(elements: &[Value], out: &mut Vec<u8>) {
+    const INT2: u32 = 21;
+    [1, 0, INT2, elements.len() as u32, 0].iter().for_each(|number| out.extend(number.to_be_bytes()));
+    for element in elements {
+        let number = if let Value::Integer(number) = element { *number as i16 } else { 0 };
+        with_length(element, out, |out| out.extend(number.to_be_bytes()));
+    }
 }
 
 fn write_scalar(value: &Value, out: &mut Vec<u8>) {

@@ -20,6 +20,14 @@ impl Scope for Nothing {
     }
 }
 
+/// The value of an expression without columns, unless it fails.
+pub(in crate::server) fn constant(expression: &Expression, functions: &Registry) -> Option<Value> {
+    match expression {
+        Expression::Literal(value) => Some(value.clone()),
+        _ => compile(expression, &Nothing, functions.with_rules(Rules::Standard)).ok()?.evaluate(&[]).ok(),
+    }
+}
+
 /// Whether a query is a range scan: the key is one STRING or BYTES column, and the only condition on it compares it
 /// with a constant.
 pub(super) fn has_range(filter: &Expression, schema: &Schema) -> bool {
@@ -44,20 +52,24 @@ pub(super) fn has_range(filter: &Expression, schema: &Schema) -> bool {
 /// The keys that a condition allows, if it names them: `K = 1 AND …`, `K IN (1, 2)`.
 pub(super) fn keys(filter: &Expression, schema: &Schema, functions: &Registry) -> Option<Vec<Key>> {
     // All keys together have the budget of one row.
-    limit::of_row(|| named_keys(filter, schema, functions))
+    limit::of_row(|| named_keys(filter, &Vec::from_iter(schema.key()), false, functions))
 }
 
-fn named_keys(filter: &Expression, schema: &Schema, functions: &Registry) -> Option<Vec<Key>> {
-    let columns: Vec<&Field> = schema.key().collect();
+/// The values of some columns that a condition allows, for an index in which numbers have no scale.
+pub(super) fn indexed_values(filter: &Expression, columns: &[&Field], functions: &Registry) -> Option<Vec<Key>> {
+    limit::of_row(|| named_keys(filter, columns, true, functions))
+}
+
+fn named_keys(filter: &Expression, columns: &[&Field], ignores_scale: bool, functions: &Registry) -> Option<Vec<Key>> {
     let value = |expression: &Expression, column: &Field| {
         let (functions, to) = (functions.with_rules(Rules::Standard), &column.sql_type);
         // A comparison that converts the key instead of the constant can match several keys.
         let is_exact = match compile(expression, &Nothing, functions).ok()?.sql_type()? {
             SqlType::Double => *to == SqlType::Double,
-            own => own == to || *to != SqlType::String && *to != SqlType::Numeric,
+            own => own == to || *to != SqlType::String && (ignores_scale || *to != SqlType::Numeric),
         };
         let cast = Expression::Cast(Box::new(expression.clone()), to.clone());
-        let value = compile(&cast, &Nothing, functions).ok()?.evaluate(&[]).ok()?;
+        let value = constant(&cast, functions)?;
         (is_exact && !value.is_null() && value != Value::Double(0.0) && !planner::is_volatile(expression))
             .then_some(value)
     };
@@ -78,9 +90,12 @@ fn named_keys(filter: &Expression, schema: &Schema, functions: &Registry) -> Opt
                 }
             }
             Expression::Binary { operator: Operator::Or, left, right } => {
-                if let Some((left, right)) =
-                    named_keys(left, schema, functions).zip(named_keys(right, schema, functions))
-                {
+                if let Some((left, right)) = named_keys(left, columns, ignores_scale, functions).zip(named_keys(
+                    right,
+                    columns,
+                    ignores_scale,
+                    functions,
+                )) {
                     return Some(BTreeSet::from_iter(left.into_iter().chain(right)).into_iter().collect());
                 }
             }

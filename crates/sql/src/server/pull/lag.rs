@@ -4,6 +4,7 @@
 //! complete if each stage, from the first to the last, has committed the end offsets of its input.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -134,6 +135,40 @@ impl Engine {
         self.queries.get(id).map(|running| running.status()).filter(|status| !matches!(*status, "RUNNING" | "PAUSED"))
     }
 
+    /// Waits while a view upstream of a topic switches to its replacement.
+    async fn await_switches(&self, topic: &str, settings: &Settings) -> Arc<Metastore> {
+        let wait =
+            settings.get(LAG_WAIT).and_then(|ms| ms.trim().parse().ok()).map_or(DEFAULT_WAIT, Duration::from_millis);
+        let began = Instant::now();
+        loop {
+            let state = self.journal.state();
+            // The query starts on this server a moment after the switch has finished.
+            let is_switching = |id: &String| {
+                state.queries.get(id).is_some_and(|query| query.is_switching())
+                    || self.queries.get(id).is_some_and(|running| running.query.is_staged())
+            };
+            if began.elapsed() >= wait.min(MAX_WAIT)
+                || !self.queries.upstream.of(&state, topic).iter().any(is_switching)
+            {
+                return state;
+            }
+            time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Whether a query runs, and processes within a few seconds all that its sources and their writers have now.
+    pub(in crate::server) async fn has_caught_up(&self, query: &PersistentQuery) -> bool {
+        let (id, settings, actor) = (&query.plan.id, Settings::default(), Actor::server());
+        let topics = query.plan.topics();
+        for (topic, keeper) in topics.iter().map(|topic| (topic.as_str(), None)).chain([("", Some(id.as_str()))]) {
+            let found = Box::pin(self.await_writers(topic, keeper, Consistency::Complete, &settings, &actor)).await;
+            if !found.is_ok_and(|warnings| warnings.iter().all(|warning| !warning.code.starts_with("upstream_"))) {
+                return false;
+            }
+        }
+        self.queries.get(id).is_some_and(|running| running.status() == "RUNNING")
+    }
+
     /// Waits for the queries upstream of a topic. Returns warnings about the first ones that do not catch up.
     pub(super) async fn await_writers(
         &self,
@@ -143,7 +178,7 @@ impl Engine {
         settings: &Settings,
         actor: &Actor,
     ) -> Result<Vec<Diagnostic>, Fault> {
-        let state = self.journal.state();
+        let state = Box::pin(self.await_switches(topic, settings)).await;
         let queries = upstream(&state, topic, keeper);
         // A new query's first commits need not cover all partitions and stages, so even a small lag can be all its
         // input.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   plan ──┬── materialized: the stores of a ksqlDB table, if the query only filters and projects it
+//!          ├── index: this server's copy of a materialized view, if the query names values of its columns
 //!          ├── lookup: the brokers' index by key, if the query names keys of a topic
 //!          └── scan: the records of a topic within the offsets that can match
 //! ```
@@ -9,6 +10,7 @@
 mod checks;
 mod declared;
 mod forward;
+mod index;
 mod keys;
 mod lag;
 mod lookup;
@@ -23,10 +25,12 @@ mod scan;
 mod snapshot;
 mod stores;
 mod topic;
+mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use ottla_client::rights::Actor;
 use ottla_env::diagnostic::Severity;
 use ottla_env::{time, watch};
@@ -45,6 +49,8 @@ use crate::relational;
 use crate::scan::{MEMORY_MAX, Memory};
 use crate::topology::View;
 use crate::types::SqlType;
+pub(super) use index::{Indexes, PreparedLookup};
+pub(super) use keys::constant;
 use plan::{Named, Origin, Planned};
 use sample::Progress;
 pub(super) use sample_cache::SampleCache;
@@ -53,6 +59,8 @@ use stores::{CLOSE_TIME_UNKNOWN, LOST_OFFSETS};
 
 /// Rows of a response that wait for their client.
 const MAX_WAITING: usize = 1_000;
+/// How often a query is planned again because a view has been replaced.
+const MAX_REPLANS: usize = 3;
 const DEFAULT_MEMORY: usize = 128 << 20;
 /// Whether queries that name no key may read whole tables.
 const TABLE_SCAN: &str = "ksql.query.pull.table.scan.enabled";
@@ -116,7 +124,19 @@ impl Admission {
 
 impl Engine {
     /// Answers a pull query.
-    pub(crate) async fn pull(self: &Arc<Self>, asked: Asked<'_>) -> Result<Rows, Fault> {
+    pub(crate) fn pull<'a>(self: &'a Arc<Self>, asked: Asked<'a>) -> BoxFuture<'a, Result<Rows, Fault>> {
+        Box::pin(async move {
+            let mut replans = 0..MAX_REPLANS;
+            loop {
+                match self.pull_once(asked).await {
+                    Err(fault) if fault.code == view::REPLACED && replans.next().is_some() => {}
+                    outcome => return outcome,
+                }
+            }
+        })
+    }
+
+    async fn pull_once(self: &Arc<Self>, asked: Asked<'_>) -> Result<Rows, Fault> {
         let (sources, progress) = (Box::pin(self.sources_of(asked)).await?, Progress::default());
         self.query_memory(&self.settings(asked.session))?;
         let name = match &sources.0[..] {
@@ -195,18 +215,23 @@ impl Engine {
         {
             return Err(Fault::statement(format!("Table `{}` has no state store on this server", first.source.name)));
         }
-        if planned.inputs.iter().any(|input| input.source.kind == SourceKind::Table)
-            && is_off(&self.settings(asked.session), TABLE_SCAN)
-        {
-            return Err(Fault::statement(format!("This query would scan the whole table. Set {TABLE_SCAN}=true")));
+        if planned.inputs.iter().any(|input| input.source.kind == SourceKind::Table && !input.source.is_view()) {
+            self.check_table_scan(asked)?;
         }
-        let inputs =
+        let mut inputs =
             admission.prepare(asked, &Progress::default(), Box::pin(self.prepare_inputs(asked, &mut planned))).await?;
         let of_system = |origin: &Origin| if let Origin::System(table) = origin { Some(*table) } else { None };
         let tables = (&planned.plan, planned.origins.iter().map(of_system).collect());
         let rows = Box::pin(self.system_rows(tables, (asked.session, asked.actor), &mut planned.warnings));
-        let rows = admission.prepare(asked, &Progress::default(), rows).await?;
-        self.start(asked, planned, (rows, inputs), admission)
+        inputs.rows.extend(admission.prepare(asked, &Progress::default(), rows).await?);
+        self.start(asked, planned, inputs, admission)
+    }
+
+    fn check_table_scan(&self, asked: Asked<'_>) -> Result<(), Fault> {
+        match is_off(&self.settings(asked.session), TABLE_SCAN) {
+            true => Err(Fault::statement(format!("This query would scan the whole table. Set {TABLE_SCAN}=true"))),
+            false => Ok(()),
+        }
     }
 
     /// The columns of a query's result, and the types of its parameters by their index.
@@ -259,6 +284,10 @@ impl Engine {
         }
         let _place = self.readers.enter()?;
         for (index, input) in planned.inputs.iter().enumerate().filter(|(index, _)| planned.plan.reads(*index)) {
+            if let Some(lookup) = self.explain_lookup(&input.source, &planned.plan.reading(index)) {
+                text += &lookup;
+                continue;
+            }
             let mut snapshot =
                 snapshot::Snapshot::take(self.admin.cluster(), &input.source.topic.name, self.budget.memory()).await?;
             self.restrict(&mut snapshot, &input.source, &planned.plan.reading(index)).await?;

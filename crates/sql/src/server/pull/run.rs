@@ -103,7 +103,7 @@ struct Work {
     /// The current scan, with the index of its input.
     scan: Option<(usize, Scan)>,
     input: VecDeque<Input>,
-    /// The remaining rows of a system table, with the index of its input.
+    /// The remaining rows of a system table or an index, with the index of its input.
     rows: (usize, VecDeque<Row>),
     /// Of the records in `input`.
     decoded: Decoded,
@@ -231,12 +231,13 @@ impl Run {
         mut self,
         batch: Batch,
         memory: Memory,
-        system: Vec<(usize, Vec<Row>)>,
+        known: Vec<(usize, Vec<Row>)>,
         inputs: Vec<Prepared>,
     ) -> Result<End, Fault> {
         let (scan, input, rows, decoded, read, conversions) = Default::default();
         let mut work = Box::new(Work { batch, memory, scan, input, rows, decoded, read, conversions });
-        for (index, rows) in system {
+        for (index, rows) in known {
+            work.read += rows.len() as u64;
             work.rows = (index, rows.into());
             while !work.rows.1.is_empty() && work.batch.needs_input(index) {
                 work = self.slice(work, false).await?;
@@ -262,7 +263,7 @@ impl Run {
 
     /// Passes the rows of an input to the operators.
     async fn read(&mut self, input: Prepared, mut work: Box<Work>) -> Result<Box<Work>, Fault> {
-        let Prepared { index, source, reader, scan, snapshot, mut found } = input;
+        let Prepared { index, source, reader, scan, snapshot, mut found, guard } = input;
         let (snapshot, mut exposure) = (Arc::new(snapshot), None);
         work = self.settle(work).await?;
         work.scan = Some((index, scan));
@@ -286,6 +287,7 @@ impl Run {
                 {
                     work.input = next.ok_or_else(|| Fault::server(INTERNAL))?.await?;
                     if let Some(Input::End(elapsed)) = work.input.back() {
+                        guard.check()?;
                         (is_read, exposure) = (true, exposure.max(*elapsed));
                     }
                 }

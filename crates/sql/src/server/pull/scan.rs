@@ -7,6 +7,7 @@ use std::time::Duration;
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::task;
 use ottla_env::time::Instant;
+use ottla_http::Counted;
 use tokio::sync::mpsc;
 
 use super::lag::Consistency;
@@ -14,6 +15,7 @@ use super::parallel::worker_count;
 use super::plan::{Origin, Planned};
 use super::run::{Input, Run};
 use super::snapshot::{Cursor, Snapshot};
+use super::view::ViewGuard;
 use super::{Admission, Asked, MAX_WAITING, canceled};
 use crate::ast::{Expression, SourceKind};
 use crate::catalog::Source;
@@ -38,6 +40,16 @@ pub(super) struct Prepared {
     pub(super) snapshot: Snapshot,
     /// The records that can match, if the index by key has found them all.
     pub(super) found: Option<VecDeque<Input>>,
+    pub(super) guard: ViewGuard,
+}
+
+/// The inputs of a query: those whose rows are known, by their index, and those that must be read.
+#[derive(Default)]
+pub(super) struct Inputs {
+    pub(super) rows: Vec<(usize, Vec<Row>)>,
+    /// Counts the rows from indexes in the memory of the server.
+    pub(super) counted: Vec<Counted>,
+    scans: Vec<Prepared>,
 }
 
 impl Prepared {
@@ -116,11 +128,23 @@ impl Engine {
         self: &Arc<Self>,
         asked: Asked<'_>,
         planned: &mut Planned,
-        index: usize,
-    ) -> Result<Prepared, Fault> {
+        (index, inputs): (usize, &mut Inputs),
+    ) -> Result<(), Fault> {
         let (source, reading) = (Arc::clone(&planned.inputs[index].source), planned.plan.reading(index));
+        let mut guard = ViewGuard::default();
         let (mut snapshot, inferred) = match std::mem::replace(&mut planned.origins[index], Origin::Read) {
             Origin::Topic(snapshot, inferred) => (*snapshot, Some(inferred)),
+            Origin::Declared(view) if view.is_view() => {
+                if let Some((rows, counted)) = Box::pin(self.look_up_in_index(asked, &view, &reading, planned)).await? {
+                    inputs.rows.push((index, rows));
+                    inputs.counted.push(counted);
+                    return Ok(());
+                }
+                self.check_table_scan(asked)?;
+                let snapshot;
+                (snapshot, guard) = Box::pin(self.view_snapshot(asked, &view, &mut planned.warnings)).await?;
+                (snapshot, None)
+            }
             _ => {
                 let consistency = if planned.is_ksqldb() { Consistency::Recent } else { Consistency::Complete };
                 let topic = (source.topic.name.as_str(), reading.filter.as_ref());
@@ -141,17 +165,29 @@ impl Engine {
             Ok::<_, Fault>(Scan::new((&reading, &program), &own, &engine.environment(&settings), options)?)
         };
         let scan = task::blocking("scan planning", compile).await?;
-        let prepared = Prepared { index, source, reader, scan, snapshot, found };
+        let prepared = Prepared { index, source, reader, scan, snapshot, found, guard };
         Box::pin(self.add_warnings(asked, &prepared, planned)).await;
-        Ok(prepared)
+        inputs.scans.push(prepared);
+        Ok(())
+    }
+
+    /// Adds the warnings about the queries that have written a snapshot, and about the snapshot itself.
+    pub(super) async fn add_topic_warnings(
+        &self,
+        asked: Asked<'_>,
+        topic: &str,
+        snapshot: &Snapshot,
+        warnings: &mut Vec<Diagnostic>,
+    ) {
+        warnings.extend(self.upstream_warnings(None, topic, asked.actor));
+        warnings.extend(self.late_warnings(topic, asked.actor));
+        Box::pin(self.update_view_warnings(topic, asked.actor, warnings)).await;
+        warnings.extend(snapshot.warnings());
     }
 
     async fn add_warnings(self: &Arc<Self>, asked: Asked<'_>, input: &Prepared, planned: &mut Planned) {
         let (Prepared { index, source, scan, snapshot, .. }, warnings) = (input, &mut planned.warnings);
-        warnings.extend(self.upstream_warnings(None, &source.topic.name, asked.actor));
-        warnings.extend(self.late_warnings(&source.topic.name, asked.actor));
-        Box::pin(self.update_view_warnings(&source.topic.name, asked.actor, warnings)).await;
-        warnings.extend(snapshot.warnings());
+        self.add_topic_warnings(asked, &source.topic.name, snapshot, warnings).await;
         warnings.extend_from_slice(scan.warnings());
         if scan.expires_windows() {
             warnings.extend(Box::pin(self.expiry_warning(source)).await);
@@ -177,14 +213,14 @@ impl Engine {
         self: &Arc<Self>,
         asked: Asked<'_>,
         planned: &mut Planned,
-    ) -> Result<Vec<Prepared>, Fault> {
-        let mut inputs = Vec::new();
+    ) -> Result<Inputs, Fault> {
+        let mut inputs = Inputs::default();
         for index in 0..planned.inputs.len() {
             if planned.plan.reads(index) && !matches!(planned.origins[index], Origin::System(_)) {
-                inputs.push(Box::pin(self.prepare_input(asked, planned, index)).await?);
+                Box::pin(self.prepare_input(asked, planned, (index, &mut inputs))).await?;
             }
         }
-        inputs.sort_by_key(Prepared::size);
+        inputs.scans.sort_by_key(Prepared::size);
         Ok(inputs)
     }
 
@@ -193,7 +229,7 @@ impl Engine {
         self: &Arc<Self>,
         asked: Asked<'_>,
         planned: Planned,
-        (system, inputs): (Vec<(usize, Vec<Row>)>, Vec<Prepared>),
+        Inputs { rows: known, counted, scans: inputs }: Inputs,
         mut admission: Admission,
     ) -> Result<Rows, Fault> {
         let memory = self.query_memory(&self.settings(asked.session))?;
@@ -215,7 +251,7 @@ impl Engine {
             skipped: Default::default(),
             reported: Instant::now(),
         };
-        let serve = Box::pin(run.serve(Batch::new(&planned.plan, planned.program), memory, system, inputs));
+        let serve = Box::pin(run.serve(Batch::new(&planned.plan, planned.program), memory, known, inputs));
         task::spawn("scan", async move {
             let outcome = tokio::select! {
                 biased;
@@ -223,7 +259,7 @@ impl Engine {
                 _ = admission.stopped.changed() => Err(canceled()),
                 outcome = serve => outcome,
             };
-            drop(admission);
+            drop((admission, counted));
             // The client may have disconnected.
             let _ = sender.send(outcome.map_or_else(|fault| Item::Error(fault.message), Item::End)).await;
         });

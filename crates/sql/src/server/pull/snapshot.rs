@@ -161,8 +161,8 @@ pub(super) struct Snapshot {
     pub(super) topic: Arc<TopicView>,
     /// The partitions that have records to read.
     pub(super) cursors: Vec<Cursor>,
-    /// The partitions that end at an open transaction, with its offset.
-    open: Vec<(i32, i64)>,
+    /// The partitions that end at an open transaction, with the offsets from its first one to the high watermark.
+    pub(super) open: Vec<(i32, Range<i64>)>,
     /// The partitions that were left out because they have no leader.
     offline: Vec<i32>,
     /// The partitions whose leader may have been replaced without knowing it.
@@ -230,9 +230,7 @@ impl Snapshot {
         for (partition, start) in starts {
             let end =
                 *stable.get(&partition).filter(|end| **end >= 0).ok_or_else(|| snapshot.unavailable(partition))?;
-            if ends.get(&partition).is_some_and(|high_watermark| end < *high_watermark) {
-                snapshot.open.push((partition, end));
-            }
+            snapshot.open.extend(ends.get(&partition).filter(|high| end < **high).map(|high| (partition, end..*high)));
             snapshot.is_trimmed |= start > 0;
             if start < end {
                 snapshot.cursors.push(Cursor {
@@ -281,8 +279,8 @@ impl Snapshot {
             return Err(Fault::server(format!("The partition {} is offline", self.partition(*needed))));
         }
         self.unconfirmed.retain(|unconfirmed| bounds.of_partition(unconfirmed.partition).is_some());
-        self.open.retain(|(partition, offset)| {
-            bounds.of_partition(*partition).is_some_and(|limits| limits.offsets.end() >= offset)
+        self.open.retain(|(partition, offsets)| {
+            bounds.of_partition(*partition).is_some_and(|limits| *limits.offsets.end() >= offsets.start)
         });
         self.cursors = self.cursors_within(bounds, is_table).await?;
         Ok(())
@@ -320,7 +318,7 @@ impl Snapshot {
                 format!("The result may be out of date: a follower has not confirmed the leader of {partition}");
             warnings.push(Diagnostic::warning("leader_unconfirmed", &*self.topic.name, message));
         }
-        if let Some((partition, offset)) = self.open.first() {
+        if let Some((partition, Range { start: offset, .. })) = self.open.first() {
             let message = format!(
                 "Records from the start of an open transaction are not included (first at partition {partition}, offset {offset})"
             );

@@ -52,6 +52,8 @@ pub(super) fn actions(parsed: &Parsed, catalog: &Catalog) -> Vec<Action> {
         }
         Statement::DropView { is_materialized: true, name, .. } => return drop("Table", name, true),
         Statement::DropView { name, .. } => with_text("Drop", "View", name),
+        Statement::CreateIndex(create) => with_text("Create", "Index", &create.name),
+        Statement::DropIndex { name, .. } => with_text("Drop", "Index", name),
         Statement::InsertInto { target, .. } => with_text("InsertInto", "Stream", target),
         Statement::CreateType { name, .. } => with_text("Create", "Type", name),
         Statement::DropType { name, .. } => with_text("Drop", "Type", name),

@@ -12,7 +12,7 @@ mod types;
 pub(super) use functions::definition;
 pub(super) use settings::FIXED;
 pub(super) use tables::SystemTable;
-pub(super) use types::WireType;
+pub(super) use types::{INT2_VECTOR, WireType};
 
 /// The only database, whichever one a client asks for.
 const DATABASE: &str = "ottla";

@@ -41,6 +41,17 @@ pub(super) struct Relation {
     pub(super) key_columns: usize,
     /// The query of a view.
     pub(super) definition: Option<String>,
+    pub(super) indexes: Vec<Index>,
+}
+
+/// The index of a primary key, or one of `CREATE INDEX`.
+#[derive(Debug, Clone)]
+pub(super) struct Index {
+    pub(super) oid: i32,
+    pub(super) name: String,
+    /// The numbers of its columns, from 1.
+    pub(super) columns: Vec<usize>,
+    pub(super) is_primary: bool,
 }
 
 /// The columns of `SELECT *`.
@@ -53,7 +64,16 @@ pub(super) fn visible_columns(Input { source, hidden, .. }: &Input) -> Vec<Field
 
 impl Relation {
     fn new(name: String, kind: Kind) -> Self {
-        Self { oid: 0, schema: PUBLIC, name, kind, columns: Vec::new(), key_columns: 0, definition: None }
+        Self {
+            oid: 0,
+            schema: PUBLIC,
+            name,
+            kind,
+            columns: Vec::new(),
+            key_columns: 0,
+            definition: None,
+            indexes: Vec::new(),
+        }
     }
 
     fn of_source(source: &std::sync::Arc<Source>, state: &Metastore) -> Self {
@@ -62,7 +82,14 @@ impl Relation {
             let parsed = parse(&source.text, state.catalog.types(), &Variables::new()).unwrap_or_default();
             let definition =
                 parsed.first().and_then(|parsed| Some(parsed.statement.as_materialized_view()?.query.text.clone()));
-            return Self { columns, definition, ..Self::new(name, Kind::MaterializedView) };
+            let number = |name: &String| Some(columns.iter().position(|field| field.name == *name)? + 1);
+            let indexes = Vec::from_iter(state.catalog.indexes_of(&source.name).map(|index| Index {
+                oid: 0,
+                name: presented(&index.name),
+                columns: index.columns.iter().filter_map(number).collect(),
+                is_primary: false,
+            }));
+            return Self { columns, definition, indexes, ..Self::new(name, Kind::MaterializedView) };
         }
         let has_key = source.kind == SourceKind::Table && !source.is_windowed();
         Self {
@@ -72,8 +99,18 @@ impl Relation {
         }
     }
 
-    pub(super) fn key_names(&self) -> Vec<String> {
-        self.columns[..self.key_columns].iter().map(|field| presented(&field.name)).collect()
+    /// Gives OIDs to it and to its indexes, and adds the index of its primary key.
+    fn numbered(mut self, taken: &mut BTreeSet<u32>) -> Self {
+        self.oid = free_oid(&self.name, taken);
+        self.indexes.iter_mut().for_each(|index| index.oid = free_oid(&index.name, taken));
+        let columns = Vec::from_iter(1..=self.key_columns);
+        let primary = Index { oid: self.index_oid(), name: self.key_name(), columns, is_primary: true };
+        self.indexes.extend((self.key_columns > 0).then_some(primary));
+        self
+    }
+
+    pub(super) fn column_names(&self, index: &Index) -> Vec<String> {
+        index.columns.iter().map(|number| presented(&self.columns[number - 1].name)).collect()
     }
 
     pub(super) fn key_name(&self) -> String {
@@ -124,10 +161,8 @@ pub(super) fn relations<'t>(
         }
     });
     let mut taken = BTreeSet::new();
-    let numbered = all.into_values().filter_map(|(relation, is_visible)| {
-        let oid = free_oid(&relation.name, &mut taken);
-        is_visible.then_some(Relation { oid, ..relation })
-    });
+    let numbered =
+        all.into_values().filter_map(|(relation, is_visible)| is_visible.then_some(relation.numbered(&mut taken)));
     system.chain(numbered).collect()
 }
 

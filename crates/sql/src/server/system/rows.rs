@@ -1,6 +1,6 @@
 //! The rows of the system tables.
 
-use super::relations::{Kind, Relation};
+use super::relations::{Index, Kind, Relation};
 use super::settings::FIXED;
 use super::tables::SystemTable;
 use super::types::{PgType, TYPES, WireType};
@@ -107,12 +107,15 @@ fn object_rows(relation: &Relation) -> Vec<Cells> {
     let mut rows = vec![
         row!(object_oid: relation.oid, object_kind: "relation", object_name: shown, object_definition: definition),
     ];
-    if relation.key_columns > 0 {
-        let keys = Vec::from_iter(relation.key_names().iter().map(|key| identifier(key)));
-        let (index, list) = (identifier(&relation.key_name()), keys.join(", "));
-        let create = format!("CREATE UNIQUE INDEX {index} ON public.{name} USING btree ({list})");
-        rows.push(row!(object_oid: relation.index_oid(), object_kind: "relation", object_name: index, object_definition: create, object_keys: keys));
-        rows.push(row!(object_oid: relation.constraint_oid(), object_kind: "constraint", object_definition: format!("PRIMARY KEY ({list})")));
+    for index in &relation.indexes {
+        let keys = Vec::from_iter(relation.column_names(index).iter().map(|key| identifier(key)));
+        let (own, list, unique) =
+            (identifier(&index.name), keys.join(", "), if index.is_primary { "UNIQUE " } else { "" });
+        let create = format!("CREATE {unique}INDEX {own} ON public.{name} USING btree ({list})");
+        rows.push(row!(object_oid: index.oid, object_kind: "relation", object_name: own, object_definition: create, object_keys: keys));
+        if index.is_primary {
+            rows.push(row!(object_oid: relation.constraint_oid(), object_kind: "constraint", object_definition: format!("PRIMARY KEY ({list})")));
+        }
     }
     rows
 }
@@ -121,6 +124,7 @@ fn object_rows(relation: &Relation) -> Vec<Cells> {
 fn relation_rows(table: &str, relation: &Relation) -> Vec<Cells> {
     let Relation { oid, schema, ref kind, key_columns, .. } = *relation;
     let (name, definition, has_key) = (&*relation.name, relation.definition.as_deref(), key_columns > 0);
+    let has_indexes = !relation.indexes.is_empty();
     let (is_view, key) = (definition.is_some(), || Vec::from_iter(1..=key_columns));
     let columns = || {
         (1_usize..)
@@ -138,9 +142,9 @@ fn relation_rows(table: &str, relation: &Relation) -> Vec<Cells> {
                 Kind::View(_) => ("v", 0),
             };
             let namespace = SCHEMAS.iter().find(|(name, _)| *name == schema).map(|(_, oid)| *oid);
-            let own = row!(oid: oid, relname: name, relnamespace: namespace, relkind: letter, relam: method, relhasindex: has_key);
-            let index = || row!(oid: relation.index_oid(), relname: relation.key_name(), relnamespace: namespace, relkind: "i", relam: BTREE);
-            std::iter::once(own).chain(has_key.then(index)).collect()
+            let own = row!(oid: oid, relname: name, relnamespace: namespace, relkind: letter, relam: method, relhasindex: has_indexes);
+            let index = |index: &Index| row!(oid: index.oid, relname: &*index.name, relnamespace: namespace, relkind: "i", relam: BTREE);
+            std::iter::once(own).chain(relation.indexes.iter().map(index)).collect()
         }
         "pg_catalog.pg_attribute" => Vec::from_iter(columns().map(|(number, column, sql_type)| {
             let of = WireType::of(sql_type);
@@ -149,10 +153,14 @@ fn relation_rows(table: &str, relation: &Relation) -> Vec<Cells> {
                 attlen: i32::from(of.size()), atttypmod: of.modifier, attndims: i32::from(of.is_array),
             )
         })),
-        "pg_catalog.pg_index" if has_key => vec![row!(
-            indexrelid: relation.index_oid(), indrelid: oid, indnatts: key_columns, indnkeyatts: key_columns, indkey: key(),
-            indoption: vec![0; key_columns], indclass: vec![0; key_columns], indcollation: vec![0; key_columns],
-        )],
+        "pg_catalog.pg_index" => Vec::from_iter(relation.indexes.iter().map(|index| {
+            let (count, is_primary) = (index.columns.len(), index.is_primary);
+            row!(
+                indexrelid: index.oid, indrelid: oid, indnatts: count, indnkeyatts: count, indkey: index.columns.clone(),
+                indisunique: is_primary, indisprimary: is_primary, indoption: vec![0; count], indclass: vec![0; count],
+                indcollation: vec![0; count],
+            )
+        })),
         "pg_catalog.pg_constraint" if has_key => vec![row!(
             oid: relation.constraint_oid(), conname: relation.key_name(), conrelid: oid, conindid: relation.index_oid(), conkey: key(),
         )],
@@ -163,7 +171,7 @@ fn relation_rows(table: &str, relation: &Relation) -> Vec<Cells> {
             vec![row!(viewname: name, viewowner: OWNER, definition: definition)]
         }
         "pg_catalog.pg_matviews" if *kind == Kind::MaterializedView => {
-            vec![row!(matviewname: name, matviewowner: OWNER, definition: definition)]
+            vec![row!(matviewname: name, matviewowner: OWNER, hasindexes: has_indexes, definition: definition)]
         }
         "information_schema.tables" => vec![with(row!(table_type: if is_view { "VIEW" } else { "BASE TABLE" }))],
         "information_schema.views" if is_view => vec![with(row!(view_definition: definition))],

@@ -57,7 +57,7 @@ const DEFINITIONS: &[(&str, i32, &str)] = &[
     (
         "pg_catalog.pg_index",
         2610,
-        "indexrelid:i indrelid:i indnatts:i indnkeyatts:i indisunique:b=t indnullsnotdistinct:b=f indisprimary:b=t \
+        "indexrelid:i indrelid:i indnatts:i indnkeyatts:i indisunique:b indnullsnotdistinct:b=f indisprimary:b \
          indisexclusion:b=f indimmediate:b=t indisclustered:b=f indisvalid:b=t indisready:b=t indislive:b=t \
          indisreplident:b=f indkey:I indcollation:I indclass:I indoption:I indexprs:t indpred:t",
     ),
@@ -65,7 +65,7 @@ const DEFINITIONS: &[(&str, i32, &str)] = &[
     (
         "pg_catalog.pg_matviews",
         12001,
-        "schemaname:t=public matviewname:t matviewowner:t tablespace:t hasindexes:b=f ispopulated:b=t definition:t",
+        "schemaname:t=public matviewname:t matviewowner:t tablespace:t hasindexes:b ispopulated:b=t definition:t",
     ),
     ("pg_catalog.pg_namespace", 2615, "oid:i nspname:t nspowner:i=10 nspacl:T"),
     ("pg_catalog.pg_opclass", 2616, "oid:i opcmethod:i opcname:t opcnamespace:i opcintype:i opcdefault:b"),

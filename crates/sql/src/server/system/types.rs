@@ -25,8 +25,11 @@ const fn of(
     PgType { name, oid, array_oid, size, category, title }
 }
 
+/// The type of the lists of numbers in `pg_index`, which are arrays of integers within a query.
+pub(crate) const INT2_VECTOR: &str = "int2vector";
+
 /// The types of results, and the others that a parameter can have.
-pub(super) static TYPES: [PgType; 22] = [
+pub(super) static TYPES: [PgType; 23] = [
     of("json", [114, 199], -1, "U", "json"),
     of("bool", [16, 1000], 1, "B", "boolean"),
     of("bytea", [17, 1001], -1, "U", "bytea"),
@@ -34,6 +37,7 @@ pub(super) static TYPES: [PgType; 22] = [
     of("name", [19, 1003], 64, "S", "name"),
     of("int8", [20, 1016], 8, "N", "bigint"),
     of("int2", [21, 1005], 2, "N", "smallint"),
+    of(INT2_VECTOR, [22, 1006], -1, "A", INT2_VECTOR),
     of("int4", [23, 1007], 4, "N", "integer"),
     of("text", [25, 1009], -1, "S", "text"),
     of("oid", [26, 1028], 4, "N", "oid"),
@@ -75,6 +79,13 @@ impl WireType {
         };
         let base = TYPES.iter().find(|known| known.name == name).unwrap_or(&TYPES[0]);
         Self { base, is_array: is_array && name != "json", modifier }
+    }
+
+    /// The type of a column in the result of a query that reads `pg_index`.
+    pub(crate) fn in_pg_index(self, column: &str) -> Self {
+        let is_vector = self.is_array && self.base.name == "int4" && matches!(column, "indkey" | "indoption");
+        let vector = TYPES.iter().find(|known| is_vector && known.name == INT2_VECTOR);
+        vector.map_or(self, |base| Self { base, is_array: false, modifier: -1 })
     }
 
     pub(crate) fn with_oid(oid: u32) -> Option<Self> {

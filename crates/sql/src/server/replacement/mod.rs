@@ -1,0 +1,165 @@
+//! `CREATE OR REPLACE MATERIALIZED VIEW`. Each step is a record of the command topic, so any server can continue it.
+//!
+//! ```text
+//!              old query       new query         readers
+//!   building   writes topic    writes staging    topic
+//!   switching  stopped         stopped           staging; the topic receives the difference
+//!   finished   deleted         writes topic      topic
+//! ```
+
+mod difference;
+mod rules;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ottla_client::Admin;
+use ottla_client::admin::{ConfigResource, NewTopic};
+use ottla_env::diagnostic::Diagnostic;
+use ottla_env::time::{self, Instant};
+use ottla_streams::BoxError;
+
+use super::command::{Command, CommandId};
+use super::discovery;
+use super::engine::Engine;
+use super::fault::Fault;
+use super::metastore::{Metastore, PersistentQuery};
+use super::new_topic::TIMESTAMP_LIMIT;
+use super::reports::VIEW_CATCHING_UP;
+use crate::catalog::schema::quoted;
+pub(super) use rules::{Replacement, Step};
+
+/// How long the statement waits for the switch.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// How long the staging topic remains for the scans that have begun during the switch.
+const STAGING_RETENTION: Duration = Duration::from_secs(60);
+/// The configuration that the staging topic shares with the topic of the view.
+const SHARED_CONFIGS: [&str; 3] = ["max.message.bytes", "segment.bytes", TIMESTAMP_LIMIT];
+
+/// Creates the staging topic of a query, unless the query has written rows to an earlier one.
+pub(super) async fn create_staging_topic(admin: &Admin, query: &PersistentQuery) -> Result<(), BoxError> {
+    let view = query.plan.materialized_view()?.ok_or("the query has no view")?;
+    let (name, own) = (query.staging_topic(), view.topic.name.clone());
+    let found = admin.describe_topics(&[name.clone(), own.clone()]).await?;
+    let replicas =
+        |name: &str| Some(found.iter().find(|topic| *topic.name == *name)?.partitions.first()?.replicas.len());
+    if replicas(&name).is_some() {
+        return Ok(());
+    }
+    if !admin.group_offsets(&query.application()).await?.is_empty() {
+        return Err(format!("the topic {name} was deleted. Replace the view again").into());
+    }
+    let replication_factor = replicas(&own).and_then(|count| i16::try_from(count).ok());
+    let entries = admin.describe_configs(&ConfigResource::Topic(own)).await?.into_iter();
+    let shared = entries.filter(|entry| SHARED_CONFIGS.contains(&entry.name.as_str()));
+    let mut configs = BTreeMap::from_iter(shared.filter_map(|entry| Some((entry.name, entry.value?))));
+    configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
+    let partitions = Some(view.definition.partitions);
+    admin
+        .create_topic_if_missing(
+            NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() },
+            false,
+        )
+        .await?;
+    Ok(())
+}
+
+impl Engine {
+    /// Advances the replacements of the service. Returns when the journal has stopped.
+    pub(super) async fn replace_views(self: &Arc<Self>) {
+        let mut journal = self.journal.clone();
+        loop {
+            let state = journal.state();
+            let staged = Vec::from_iter(state.queries.values().filter(|query| query.is_staged()));
+            if staged.is_empty() {
+                let Some(_) = journal.changed().await else { return };
+                continue;
+            }
+            if journal.is_read() {
+                join_all(staged.into_iter().map(|query| Box::pin(self.advance(query)))).await;
+                time::sleep(POLL_INTERVAL).await;
+            } else {
+                time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// Deletes the staging topics of finished replacements. Returns when the journal has stopped.
+    pub(super) async fn delete_staging_topics(&self) {
+        let (mut journal, mut deleted) = (self.journal.clone(), BTreeSet::new());
+        loop {
+            let state = journal.state();
+            let finished = state.queries.values().filter(|query| query.replacement.is_some() && !query.is_staged());
+            let finished = BTreeSet::from_iter(finished.map(|query| query.staging_topic()));
+            let remaining = Vec::from_iter(&finished - &deleted);
+            if remaining.is_empty() {
+                let Some(_) = journal.changed().await else { return };
+                continue;
+            }
+            time::sleep(STAGING_RETENTION).await;
+            if self.delete_topics(&remaining).await.is_ok() {
+                deleted = finished;
+            }
+        }
+    }
+
+    /// Whether this server writes the differences: the first of the service. Two that assume so only delay each other.
+    async fn leads_replacements(&self) -> bool {
+        let servers = discovery::servers(&self.config.service_id, &self.admin).await.unwrap_or_default();
+        servers.first().is_none_or(|first| *first == self.config.host())
+    }
+
+    /// Takes the next step of a replacement if it is ready for it.
+    async fn advance(self: &Arc<Self>, query: &PersistentQuery) {
+        let id = query.plan.id.clone();
+        let step = async {
+            let step = match &query.replacement {
+                // The first wait can end with a position that was current some seconds ago.
+                Some(Replacement::Building { .. })
+                    if self.has_caught_up(query).await && self.has_caught_up(query).await =>
+                {
+                    Step::Switch { query: id.clone() }
+                }
+                Some(Replacement::Switching { replaced })
+                    if self.leads_replacements().await
+                        && self.has_no_members(&replaced.application).await?
+                        && self.has_no_members(&query.application()).await? =>
+                {
+                    Step::Finish { query: id.clone(), ends: Box::pin(self.write_difference(query)).await? }
+                }
+                _ => return Ok(()),
+            };
+            let view = query.plan.entry.as_ref().and_then(|entry| entry.sink.as_deref()).unwrap_or_default();
+            let (key, command) = (CommandId(format!("table/{}/replace", quoted(view))), Command::of_step(step.clone()));
+            let check = move |state: &Metastore| state.clone().advance(&step).map(drop).map_err(Fault::from);
+            Ok::<_, BoxError>(self.write_command(&key, command, Arc::new(check)).await?)
+        };
+        let Err(error) = step.await.map_err(|error| error.to_string()) else { return };
+        // Another server may have taken the step.
+        if !self.journal.state().queries.get(&id).is_some_and(|now| std::ptr::eq(&**now, query)) {
+            return;
+        }
+        tracing::warn!(query = id, error, "cannot continue the replacement of a view; retrying");
+        self.queries.get(&id).into_iter().for_each(|running| *running.switch_error.lock() = Some(error.clone()));
+        time::sleep(RETRY_PAUSE).await;
+    }
+
+    /// Waits for the replacement with this query, so that the next statement sees the new result of a small view.
+    pub(super) async fn await_replacement(&self, id: &str) -> Option<Diagnostic> {
+        let began = Instant::now();
+        let has_failed = || self.queries.get(id).is_some_and(|running| running.status() == "ERROR");
+        while self.journal.state().queries.get(id)?.is_staged() {
+            if began.elapsed() >= STATEMENT_TIMEOUT || has_failed() {
+                let message = format!("The view keeps its previous result until {id} has caught up");
+                let remedy = format!("SHOW QUERIES shows its progress and errors, and TERMINATE {id}; cancels it");
+                return Some(Diagnostic::warning(VIEW_CATCHING_UP, id, message).with_remedy(remedy));
+            }
+            time::sleep(POLL_INTERVAL).await;
+        }
+        None
+    }
+}
