@@ -37,6 +37,7 @@ CHECKS: dict[str, Callable[[Servers, Path], None]] = {
     "tls": ottla_only.tls,
     "superset": superset.charts,
     "lookups": serving.lookups,
+    "transactions": serving.transactions,
     "replacements": serving.replacements,
     # It adds a topic, so it comes last.
     "topics": ottla_only.topics,

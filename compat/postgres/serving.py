@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from datetime import datetime
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from threading import Event
 from typing import Any
@@ -122,6 +123,29 @@ def lookups(servers: Servers, directory: Path) -> None:
             own.change(60)
         own.servers[0].end()
         compare_lookups(own, 1)
+
+
+def transactions(servers: Servers, directory: Path) -> None:
+    """A lookup never sees a part of a transaction, although each one changes more rows than one fetch returns."""
+    rows, ranked = 6_000, "SELECT shop, id, ROW_NUMBER() OVER (PARTITION BY shop ORDER BY id) AS place FROM sales"
+    with service(servers, directory, "transactions") as own, own.connect(0) as connection:
+
+        def insert(keys: range) -> None:
+            lines = "".join(f'{key}|{{"shop":"a"}}\n' for key in keys)
+            run(*own.node.command("produce", "_transactions", "-K", "|"), stdin=lines)
+
+        def has_rows(count: int) -> bool:
+            query = "SELECT COUNT(*), COUNT(DISTINCT id) FROM ranked WHERE shop = 'a'"
+            [(found, distinct)] = connection.execute(query).fetchall()
+            expect(distinct, found)
+            return bool(found == count)
+
+        insert(range(rows))
+        connection.execute(f"CREATE MATERIALIZED VIEW ranked WITH (PARTITIONS=1) AS {ranked}")
+        own.node.wait_until("the view is complete", lambda: own.execute("SELECT COUNT(*) FROM ranked") == [(rows,)])
+        for added in range(1, 4):
+            insert(range(-added, 1 - added))
+            own.node.wait_until("the row is added", partial(has_rows, rows + added), pause=0)
 
 
 def version(number: int) -> str:

@@ -15,7 +15,8 @@ from .ottla_only import expect
 from .programs import CACHE, INSTALL_S
 from .servers import Servers
 
-PACKAGES = ["apache-superset==6.1.2", "psycopg2-binary"]
+# Superset omits some of its dependencies, and fails with the latest versions of others.
+PACKAGES = "apache-superset==6.1.2 psycopg2-binary rich cachetools flask-caching==2.3.1 flask-limiter<4 setuptools<81"
 # Superset does not support the project's version of Python.
 PYTHON = "python3.11"
 TABLES = ["items", "events", "cheap", "totals"]
@@ -50,7 +51,7 @@ def start(directory: Path, cleanup: ExitStack) -> tuple[str, dict[str, str]]:
     """Returns the URL of its API, and the headers of an administrator."""
     if not (program := CACHE / "superset" / "bin" / "superset").exists():
         run(PYTHON, "-m", "venv", program.parents[1])
-        run(program.with_name("pip"), "install", "--quiet", *PACKAGES, timeout=INSTALL_S)
+        run(program.with_name("pip"), "install", "--quiet", *PACKAGES.split(), timeout=INSTALL_S)
     config, password, port = directory / "superset_config.py", secrets.token_hex(), free_port()
     config.write_text(f"SECRET_KEY = '{secrets.token_hex()}'\nWTF_CSRF_ENABLED = False\n")
     env = {**os.environ, "SUPERSET_HOME": str(directory), "SUPERSET_CONFIG_PATH": str(config), "PYTHONPATH": ""}
@@ -82,10 +83,14 @@ def results(api: str, headers: dict[str, str], name: str, url: str) -> Iterator[
         yield sorted(map(json.dumps, chart["result"][0]["data"])) or ["no rows", name]
     statement = {"database_id": database, "schema": "public", "sql": "SELECT * FROM totals ORDER BY item"}
     yield post("sqllab/execute/", statement)["data"]
+    # Superset's own database rejects two datasets with the same name.
+    for dataset in datasets.values():
+        call("DELETE", f"dataset/{dataset}")
 
 
 def charts(servers: Servers, directory: Path) -> None:
     with ExitStack() as cleanup:
         of = partial(results, *start(directory, cleanup))
-        for ours, theirs in zip(of("Ottla", servers.ottla), of("PostgreSQL", servers.postgresql), strict=True):
+        expected = list(of("PostgreSQL", servers.postgresql))
+        for ours, theirs in zip(of("Ottla", servers.ottla), expected, strict=True):
             expect(ours, theirs)

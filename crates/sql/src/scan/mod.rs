@@ -209,6 +209,10 @@ impl Scan {
         self.table.as_ref().is_none_or(Table::is_first_pass)
     }
 
+    pub(crate) fn is_last_pass(&self) -> bool {
+        self.table.as_ref().is_none_or(Table::is_last_pass)
+    }
+
     /// Whether the records must be read again, for further keys of a table.
     pub(crate) fn next_pass(&mut self) -> bool {
         self.table.as_mut().is_some_and(Table::next_pass)

@@ -80,6 +80,10 @@ impl Table {
         self.ranges.start == 0
     }
 
+    pub(super) fn is_last_pass(&self) -> bool {
+        self.ranges.end == RANGES
+    }
+
     /// Sets the key of the next record. Returns whether it belongs to this pass.
     pub(super) fn select(&mut self, key: &[Value]) -> bool {
         self.key.clear();

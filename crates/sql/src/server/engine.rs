@@ -53,6 +53,8 @@ const TOPIC_PAUSE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(3600);
 /// Time until a query that could not start is started again.
 const RETRY_PAUSE: Duration = Duration::from_secs(15);
+/// Time until a replaced query is checked again for scans of its view.
+const SCAN_PAUSE: Duration = Duration::from_millis(100);
 /// How long `INSERT INTO … VALUES` relies on the internal topics that the server has found.
 const INTERNAL_TOPICS_AGE: Duration = Duration::from_secs(60);
 
@@ -224,7 +226,11 @@ impl Engine {
                 // A statement may have read the topic after the refresh above had failed.
                 self.is_ready.store(true, Ordering::Relaxed);
                 let all_run = self.queries.follow(&state, &self.admin).await;
-                pause = if all_run { IDLE } else { RETRY_PAUSE };
+                pause = match all_run {
+                    _ if self.queries.has_replaced(&state) => SCAN_PAUSE,
+                    true => IDLE,
+                    false => RETRY_PAUSE,
+                };
             }
             if let Ok(None) = time::timeout(pause, journal.changed()).await {
                 return;

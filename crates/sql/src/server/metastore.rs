@@ -14,6 +14,7 @@ use crate::catalog::{Catalog, StatementError};
 use crate::functions::{OF_KSQLDB, Registry};
 use crate::parser::{Variables, parse};
 use crate::planner::{Planner, QueryPlan, Settings, Topics};
+use crate::types::Field;
 
 /// A query that runs until it is terminated.
 #[derive(Debug, Clone)]
@@ -28,6 +29,8 @@ pub(crate) struct PersistentQuery {
     pub(crate) unique_columns: Vec<String>,
     /// Set if it replaces the query of a materialized view.
     pub(crate) replacement: Option<Replacement>,
+    /// The columns that its view has had before it.
+    pub(crate) former_columns: Vec<Field>,
 }
 
 impl PersistentQuery {
@@ -145,15 +148,17 @@ impl Metastore {
         });
         let view = plan.query.as_ref().map(QueryPlan::materialized_view).transpose()?.flatten();
         let unique_columns = view.map(|view| view.definition.plan.unique_columns()).unwrap_or_default();
-        let replacement = self.replacement_of(&plan);
+        let (replacement, former_columns) = (self.replacement_of(&plan), self.former_columns(&plan));
         let message = plan.apply(&mut self.catalog)?;
         let started = plan.query.map(|plan| {
             let id = plan.id.clone();
             let text = parsed.text.clone();
             self.ended.remove(&id);
             self.since.insert(id.clone(), self.next_number);
-            self.queries
-                .insert(id.clone(), Arc::new(PersistentQuery { plan, settings, text, unique_columns, replacement }));
+            self.queries.insert(
+                id.clone(),
+                Arc::new(PersistentQuery { plan, settings, text, unique_columns, replacement, former_columns }),
+            );
             id
         });
         // A dropped stream ends the query that wrote it.

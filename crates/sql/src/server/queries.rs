@@ -10,7 +10,6 @@ use futures_util::future::join_all;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect_api::SchemaStore;
 use ottla_env::error_class::DataError;
-use ottla_env::time::Instant;
 use ottla_env::{fs, task, time};
 use ottla_journal::Journal;
 use ottla_registry_client::Registry as RegistryClient;
@@ -47,9 +46,6 @@ use crate::topology::{AggregateError, Environment, build, report_volatile_groups
 
 /// Time for a query to commit when it ends.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(30);
-/// How long the scans of a view can delay its replacement.
-const SCAN_PATIENCE: Duration = Duration::from_secs(30);
-const SCAN_PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs the persistent queries of the metastore.
 pub(crate) struct Queries {
@@ -166,6 +162,11 @@ impl Queries {
         self.disk_guard.watch(&self.running, admin).await;
     }
 
+    /// Whether a replaced query still runs, so that [`Self::follow`] must be called again soon.
+    pub(super) fn has_replaced(&self, metastore: &Metastore) -> bool {
+        self.running.lock().keys().any(|id| !metastore.queries.contains_key(id))
+    }
+
     /// The states of all queries, in words of `SHOW QUERIES`.
     pub(crate) fn states(&self) -> Vec<&'static str> {
         self.running.lock().values().map(|running| running.status()).collect()
@@ -176,6 +177,7 @@ impl Queries {
     pub(crate) async fn follow(&self, metastore: &Metastore, admin: &Admin) -> bool {
         let is_current = |id: &String, running: &Arc<Running>| {
             metastore.queries.get(id).is_some_and(|query| Arc::ptr_eq(query, &running.query))
+                || metastore.is_being_replaced(id) && running.waits_for_scans()
         };
         let ended: Vec<(String, Arc<Running>)> = {
             let mut running = self.running.lock();
@@ -459,15 +461,8 @@ impl Queries {
 
     /// Ends a query. One that a statement has ended leaves no stores, no internal topics and no group.
     async fn end(&self, running: &Running, admin: &Admin, metastore: &Metastore) {
-        let (id, began) = (&running.query.plan.id, Instant::now());
-        let is_terminated = metastore.ended.contains_key(id);
-        let is_replaced =
-            metastore.queries.values().any(|other| other.stopped_query().is_some_and(|(own, _)| own == *id));
-        // The topic of the view receives the new rows only after all servers have left the group of this query.
-        while is_replaced && Arc::strong_count(&running.is_replaced) > 1 && began.elapsed() < SCAN_PATIENCE {
-            time::sleep(SCAN_PAUSE).await;
-        }
-        running.is_replaced.store(is_replaced, Ordering::Relaxed);
+        let id = &running.query.plan.id;
+        let (is_terminated, is_replaced) = (metastore.ended.contains_key(id), metastore.is_being_replaced(id));
         close(running).await;
         if running.query.is_staged() {
             self.is_clean.store(false, Ordering::Relaxed);

@@ -2,10 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use ottla_client::TopicPartition;
 use ottla_env::error_class::DataError;
 use ottla_env::share::Share;
+use ottla_env::time::Instant;
 use ottla_streams::runtime::{KafkaStreams, RuntimeError, State};
 use ottla_streams::store::StateFull;
 use ottla_streams::{Flow, StreamsError};
@@ -18,6 +20,9 @@ use super::standby::StandbySetting;
 use crate::formats::FormatError;
 use crate::registry::QueryRegistry;
 use crate::topology::View;
+
+/// How long the scans of a view can delay its replacement.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A persistent query on this server.
 pub(crate) struct Running {
@@ -55,8 +60,8 @@ pub(crate) struct Running {
     pub(super) invalid: OnceLock<String>,
     /// Why the switch of a view to this query has failed last.
     pub(super) switch_error: Mutex<Option<String>>,
-    /// Each scan of its view has a clone. It is set once the topic may receive the rows of a replacement.
-    pub(super) is_replaced: Arc<AtomicBool>,
+    /// Each scan of its view has a clone, with the time when a replacement has begun to wait for the scans.
+    pub(super) scans: Arc<OnceLock<Instant>>,
 }
 
 impl Running {
@@ -83,7 +88,7 @@ impl Running {
             state_sources: StateSources::of(&query.plan, Some(&query.settings)).with(staging).into(),
             invalid: OnceLock::new(),
             switch_error: Mutex::default(),
-            is_replaced: Arc::default(),
+            scans: Arc::default(),
         }
     }
 
@@ -106,6 +111,11 @@ impl Running {
             }
             Err(_) => self.query.is_switching() || self.is_stopped && is_held(),
         }
+    }
+
+    /// Whether a replaced query should stay in its group, which keeps the new rows out of the topic that scans read.
+    pub(super) fn waits_for_scans(&self) -> bool {
+        Arc::strong_count(&self.scans) > 1 && self.scans.get_or_init(Instant::now).elapsed() < SCAN_TIMEOUT
     }
 
     /// Whether the query has started and not ended.

@@ -143,13 +143,17 @@ fn a_replacement_keeps_its_dependents_and_writes_only_the_difference() {
                 (&replace("SELECT shop FROM orders"), "removes the column `TOTAL`, which D uses"),
                 (&replace("SELECT SUM(amount) AS total FROM orders"), "which the index T_SHOP_IDX uses"),
                 (&replace("SELECT shop, amount AS total FROM orders"), "cannot change the column `TOTAL`"),
+                (
+                    &replace("SELECT shop, 1::BIGINT AS total, shop AS item FROM orders"),
+                    "cannot change the column `ITEM`",
+                ),
                 (&replace("SELECT 'a' AS shop, total FROM d"), "its own rows"),
                 (
                     &format!("CREATE OR REPLACE MATERIALIZED VIEW t WITH (VALUE_FORMAT='JSON') AS {by_shop}"),
                     "must keep",
                 ),
                 ("CREATE OR REPLACE MATERIALIZED VIEW orders AS SELECT * FROM d", "name is taken"),
-                (&format!("CREATE VIEW p AS SELECT * FROM t; {}", replace(TOTALS)), "only append columns"),
+                (&format!("CREATE VIEW p AS SELECT * FROM t; {}", replace(TOTALS)), "cannot change its columns"),
             ],
         )
         .await;
@@ -172,8 +176,10 @@ fn a_replacement_that_cannot_catch_up_leaves_the_old_view() {
         assert_eq!(created[0]["warnings"][0]["code"], "view_catching_up");
         sql.execute("INSERT INTO orders VALUES ('d', 1, 1);").await;
         sql.has("SELECT COUNT(*), COUNT(item) FROM t;", &[json!([5, 4])]).await;
-        let cases =
-            [("CREATE INDEX ON t (item)", "removes the column"), ("CREATE VIEW p AS SELECT 1 FROM t", "only append")];
+        let cases = [
+            ("CREATE INDEX ON t (item)", "removes the column"),
+            ("CREATE VIEW p AS SELECT 1 FROM t", "cannot change its columns"),
+        ];
         check_refusals(&sql, &cases).await;
         let id = created[0]["commandStatus"]["queryId"].as_str().unwrap();
         sql.execute(&format!("TERMINATE {id};")).await;

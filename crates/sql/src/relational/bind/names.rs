@@ -204,9 +204,14 @@ impl Binder<'_> {
         })
     }
 
-    /// The text of a struct or a map is not its JSON.
+    /// The text of a struct or a map is not its JSON, and that of a list in `pg_index` has spaces and no braces.
     fn text_cast(&mut self, value: &Expression, context: Context<'_>) -> Result<Expression> {
+        let is_vector = matches!(value, Expression::Column { name, .. } if ["INDKEY", "INDOPTION"].contains(&name.as_str()))
+            && self.inputs.iter().any(|input| input.source.name == "pg_catalog.pg_index");
         let value = self.resolve_part(value, context)?;
+        if is_vector {
+            return Ok(super::call("ARRAY_TO_STRING", [value, Expression::Literal(Value::string(" "))]));
+        }
         let is_json =
             |part: &SqlType| matches!(part, SqlType::Struct(_) | SqlType::Map(..)) && !Interval::is_type(part);
         match self.symbols.type_of(&value) {

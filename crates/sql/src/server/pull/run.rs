@@ -263,7 +263,7 @@ impl Run {
 
     /// Passes the rows of an input to the operators.
     async fn read(&mut self, input: Prepared, mut work: Box<Work>) -> Result<Box<Work>, Fault> {
-        let Prepared { index, source, reader, scan, snapshot, mut found, guard } = input;
+        let Prepared { index, source, reader, scan, snapshot, mut found, mut guard } = input;
         let (snapshot, mut exposure) = (Arc::new(snapshot), None);
         work = self.settle(work).await?;
         work.scan = Some((index, scan));
@@ -287,7 +287,9 @@ impl Run {
                 {
                     work.input = next.ok_or_else(|| Fault::server(INTERNAL))?.await?;
                     if let Some(Input::End(elapsed)) = work.input.back() {
-                        guard.check()?;
+                        guard.iter().try_for_each(|guard| guard.check(&self.engine))?;
+                        // The rows of the last pass are in memory, however long the client takes to read them.
+                        guard.take_if(|_| work.scan.as_ref().is_some_and(|(_, scan)| scan.is_last_pass()));
                         (is_read, exposure) = (true, exposure.max(*elapsed));
                     }
                 }

@@ -10,6 +10,7 @@ use ottla_env::time::Instant;
 use ottla_http::Counted;
 use tokio::sync::mpsc;
 
+use super::index::Lookup;
 use super::lag::Consistency;
 use super::parallel::worker_count;
 use super::plan::{Origin, Planned};
@@ -40,7 +41,7 @@ pub(super) struct Prepared {
     pub(super) snapshot: Snapshot,
     /// The records that can match, if the index by key has found them all.
     pub(super) found: Option<VecDeque<Input>>,
-    pub(super) guard: ViewGuard,
+    pub(super) guard: Option<ViewGuard>,
 }
 
 /// The inputs of a query: those whose rows are known, by their index, and those that must be read.
@@ -131,18 +132,23 @@ impl Engine {
         (index, inputs): (usize, &mut Inputs),
     ) -> Result<(), Fault> {
         let (source, reading) = (Arc::clone(&planned.inputs[index].source), planned.plan.reading(index));
-        let mut guard = ViewGuard::default();
+        let mut guard = None;
         let (mut snapshot, inferred) = match std::mem::replace(&mut planned.origins[index], Origin::Read) {
             Origin::Topic(snapshot, inferred) => (*snapshot, Some(inferred)),
             Origin::Declared(view) if view.is_view() => {
-                if let Some((rows, counted)) = Box::pin(self.look_up_in_index(asked, &view, &reading, planned)).await? {
-                    inputs.rows.push((index, rows));
-                    inputs.counted.push(counted);
-                    return Ok(());
-                }
-                self.check_table_scan(asked)?;
-                let snapshot;
-                (snapshot, guard) = Box::pin(self.view_snapshot(asked, &view, &mut planned.warnings)).await?;
+                let taken = match Box::pin(self.look_up_in_index(asked, &view, &reading, planned)).await? {
+                    Lookup::Found((rows, counted)) => {
+                        inputs.rows.push((index, rows));
+                        inputs.counted.push(counted);
+                        return Ok(());
+                    }
+                    Lookup::Scan(taken) => self.check_table_scan(asked).map(|()| taken)?,
+                };
+                let (snapshot, own) = match taken {
+                    Some(taken) => *taken,
+                    None => Box::pin(self.view_snapshot(asked, &view, &mut planned.warnings)).await?,
+                };
+                guard = Some(own);
                 (snapshot, None)
             }
             _ => {

@@ -1,7 +1,6 @@
 //! Takes the snapshot of a materialized view. It has the old or the new result of a replacement, never a mixture.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use ottla_env::diagnostic::{Diagnostic, Severity};
@@ -14,6 +13,7 @@ use crate::catalog::Source;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::reports::VIEW_CATCHING_UP;
+use crate::server::running::Running;
 
 /// The code of a query whose view has changed since the query was planned.
 pub(super) const REPLACED: u32 = 50_301;
@@ -22,17 +22,17 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 const TRANSACTION_PAUSE: Duration = Duration::from_millis(25);
 
 /// Delays the replacement of a view while its topic is read.
-#[derive(Default, Clone)]
-pub(super) struct ViewGuard(Option<Arc<AtomicBool>>);
+pub(super) struct ViewGuard {
+    view: Arc<Source>,
+    running: Weak<Running>,
+    _scans: Option<Arc<OnceLock<Instant>>>,
+}
 
 impl ViewGuard {
-    /// Fails if the replacement has not waited any longer.
-    pub(super) fn check(&self) -> Result<(), Fault> {
-        if self.0.as_ref().is_some_and(|is_replaced| is_replaced.load(Ordering::Relaxed)) {
-            Err(replaced())
-        } else {
-            Ok(())
-        }
+    /// Fails if the topic may have received rows of a replacement, which waits only while the old query runs here.
+    pub(super) fn check(&self, engine: &Engine) -> Result<(), Fault> {
+        let is_in_group = |running: Arc<Running>| running.is_live() && running.status() != "ERROR";
+        if self.running.upgrade().is_some_and(is_in_group) { Ok(()) } else { engine.check_unchanged(&self.view) }
     }
 }
 
@@ -56,7 +56,8 @@ impl Engine {
     ) -> Result<(Snapshot, ViewGuard), Fault> {
         let query = self.journal.state().view_query(&view.name).cloned();
         let running = query.as_ref().and_then(|query| self.queries.get(&query.plan.id));
-        let guard = ViewGuard(running.map(|running| Arc::clone(&running.is_replaced)));
+        let (running, _scans) = running.map(|running| (Arc::downgrade(&running), Arc::clone(&running.scans))).unzip();
+        let guard = ViewGuard { view: Arc::clone(view), running: running.unwrap_or_default(), _scans };
         let take = async {
             let snapshot = match query.filter(|query| query.is_switching()) {
                 None => self.current_snapshot(asked, (&view.topic.name, None), Consistency::Complete, warnings).await?,

@@ -17,16 +17,17 @@ use ottla_env::task;
 use ottla_streams::BoxError;
 
 use crate::relational::MAX_RECORD_BYTES;
-use crate::relational::encoding::{after, digest};
+use crate::relational::encoding::digest;
 use crate::server::engine::Engine;
 use crate::server::metastore::PersistentQuery;
 use crate::server::temporary::TemporaryStore;
 
-/// The first byte of the keys of the view's rows, whose values are digests, and of the keys of the staged rows.
+/// The first byte of the keys of the view's rows, whose values are digests, and of the keys of the staged rows, whose
+/// values are offsets.
 const OLD: u8 = 0;
 const NEW: u8 = 1;
-/// The rows that are compared for one transaction, and the size at which it takes no more.
-const TRANSACTION_ROWS: usize = 50_000;
+/// The number of records and the size at which a transaction is written.
+const TRANSACTION_RECORDS: usize = 50_000;
 const TRANSACTION_BYTES: usize = 8 << 20;
 /// How long a read may make no progress. It exceeds the time after which an abandoned transaction is aborted.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -34,41 +35,152 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A key, and its value or a tombstone.
 type Record = (Bytes, Option<Bytes>);
+type Pass = fn(&mut Comparison, &Bytes, &ConsumerRecord) -> Result<(), BoxError>;
 
 /// The rows of one partition of both topics.
 struct Comparison {
     store: TemporaryStore,
-    /// The last key of the store that has been compared.
+    /// The part of the difference that has not been written, and its size.
+    found: Vec<Record>,
+    bytes: usize,
+    /// The last key of the store for which a tombstone has been considered.
     position: Bytes,
 }
 
+fn tagged(side: u8, key: &[u8]) -> Vec<u8> {
+    [&[side], key].concat()
+}
+
 impl Comparison {
-    fn add(&mut self, side: u8, records: &[ConsumerRecord]) -> Result<(), BoxError> {
-        records.iter().try_for_each(|record| {
-            let Some(key) = &record.key else { return Ok(()) };
-            let value =
-                record.value.as_ref().map(|value| if side == OLD { digest(value).to_vec() } else { value.to_vec() });
-            self.store.put([&[side], &key[..]].concat(), value)
-        })
+    fn add_old(&mut self, key: &Bytes, record: &ConsumerRecord) -> Result<(), BoxError> {
+        self.store.put(tagged(OLD, key), record.value.as_ref().map(|value| digest(value).to_vec()))
     }
 
-    /// The next part of the difference, or `None` after the last one. Tombstones come first.
-    fn next(&mut self) -> Result<Option<Vec<Record>>, BoxError> {
-        let (mut records, mut bytes, from) = (Vec::new(), 0, self.position.clone());
-        for entry in self.store.range(Bound::Excluded(&from), &after(&[NEW])).take(TRANSACTION_ROWS) {
-            let (tagged, value) = entry?;
-            let (is_old, key) = (tagged[0] == OLD, tagged.slice(1..));
-            let other = self.store.get(&[&[if is_old { NEW } else { OLD }], &key[..]].concat())?;
-            if if is_old { other.is_none() } else { other.is_none_or(|old| *old != digest(&value)) } {
-                bytes += key.len() + value.len();
-                records.push((key, (!is_old).then_some(value)));
-            }
-            self.position = tagged;
-            if bytes >= TRANSACTION_BYTES {
-                break;
+    fn add_new(&mut self, key: &Bytes, record: &ConsumerRecord) -> Result<(), BoxError> {
+        self.store.put(tagged(NEW, key), record.value.as_ref().map(|_| record.offset.to_be_bytes().to_vec()))
+    }
+
+    /// Keeps a staged record if it is the last one of its key, and the view's topic has another row.
+    fn find_change(&mut self, key: &Bytes, record: &ConsumerRecord) -> Result<(), BoxError> {
+        if let Some(value) = &record.value
+            && self.store.get(&tagged(NEW, key))?.is_some_and(|last| *last == record.offset.to_be_bytes())
+            && self.store.get(&tagged(OLD, key))?.is_none_or(|old| *old != digest(value))
+        {
+            self.bytes += key.len() + value.len();
+            // A slice would keep the whole response.
+            self.found.push((Bytes::copy_from_slice(key), Some(Bytes::copy_from_slice(value))));
+        }
+        Ok(())
+    }
+
+    /// Looks for some of the rows that only the view's topic has. Returns false after the last ones.
+    fn find_deletions(&mut self) -> Result<bool, BoxError> {
+        let from = self.position.clone();
+        for entry in self.store.range(Bound::Excluded(&from), &[NEW]).take(TRANSACTION_RECORDS) {
+            self.position = entry?.0;
+            if self.store.get(&tagged(NEW, &self.position[1..]))?.is_none() {
+                self.found.push((self.position.slice(1..), None));
             }
         }
-        Ok((self.position != from).then_some(records))
+        Ok(self.position != from)
+    }
+
+    fn is_full(&self) -> bool {
+        self.found.len() >= TRANSACTION_RECORDS || self.bytes >= TRANSACTION_BYTES
+    }
+}
+
+/// Writes the difference of one partition.
+struct Writer<'w> {
+    engine: &'w Engine,
+    query: &'w PersistentQuery,
+    producer: &'w Producer,
+    partition: TopicPartition,
+}
+
+impl Writer<'_> {
+    /// New rows precede the tombstones, so that consumers never see a partition without either result.
+    async fn run(&self) -> Result<(), BoxError> {
+        let store = task::blocking_here(|| self.engine.queries.state.temporary.create())?;
+        let mut comparison = Comparison { store, found: Vec::new(), bytes: 0, position: Bytes::new() };
+        let staged = TopicPartition::new(self.query.staging_topic(), self.partition.partition);
+        let passes: [(_, Pass); 3] = [
+            (&self.partition, Comparison::add_old),
+            (&staged, Comparison::add_new),
+            (&staged, Comparison::find_change),
+        ];
+        for (partition, pass) in passes {
+            comparison = Box::pin(self.read(comparison, partition, pass)).await?;
+        }
+        loop {
+            let has_more;
+            (has_more, comparison) =
+                task::blocking("view difference", || (comparison.find_deletions(), comparison)).await;
+            if !has_more? {
+                return self.write(&mut comparison).await;
+            }
+            if comparison.is_full() {
+                self.write(&mut comparison).await?;
+            }
+        }
+    }
+
+    /// Reads a partition up to its high watermark, which waits for the transactions that are still open.
+    async fn read(
+        &self,
+        mut comparison: Comparison,
+        partition: &TopicPartition,
+        pass: Pass,
+    ) -> Result<Comparison, BoxError> {
+        state_topic::await_confirmed_leaders(&self.engine.admin, std::slice::from_ref(partition)).await?;
+        let end = state_topic::offset(&self.engine.admin, partition, OffsetSpec::Latest).await?;
+        let mut consumer = self.engine.view_consumer()?;
+        consumer.assign([partition.clone()]);
+        consumer.seek_to_beginning(partition)?;
+        let begin = || CatchUp::new(vec![(partition.clone(), end)], Timeout::Total(READ_TIMEOUT)).skip_empty();
+        let mut catch_up = begin();
+        while !catch_up.is_complete(&consumer).map_err(|error| error.into_client_error(partition))? {
+            let records = consumer.poll(POLL_TIMEOUT).await?;
+            if records.is_empty() {
+                continue;
+            }
+            let add = move || {
+                let mut keyed = records.iter().filter_map(|record| Some((record.key.as_ref()?, record)));
+                keyed.try_for_each(|(key, record)| pass(&mut comparison, key, record)).map(|()| comparison)
+            };
+            comparison = task::blocking("view difference", add).await?;
+            if comparison.is_full() {
+                self.write(&mut comparison).await?;
+            }
+            catch_up = begin();
+        }
+        Ok(comparison)
+    }
+
+    /// Writes the found records in one transaction. They are outdated if another server has finished the switch.
+    async fn write(&self, comparison: &mut Comparison) -> Result<(), BoxError> {
+        if comparison.found.is_empty() {
+            return Ok(());
+        }
+        self.engine.journal.refresh().await?;
+        if !self.engine.journal.state().queries.get(&self.query.plan.id).is_some_and(|now| now.is_switching()) {
+            return Err("the switch has ended".into());
+        }
+        self.producer.begin_transaction()?;
+        for (key, value) in comparison.found.drain(..) {
+            let (topic, partition) = (&*self.partition.topic, Some(self.partition.partition));
+            let record = ProducerRecord {
+                topic,
+                partition,
+                key: Some(&key),
+                value: value.as_deref(),
+                ..ProducerRecord::default()
+            };
+            // A failed delivery fails the commit.
+            drop(self.producer.send(record).await?);
+        }
+        comparison.bytes = 0;
+        Ok(self.producer.commit_transaction().await?)
     }
 }
 
@@ -84,73 +196,12 @@ impl Engine {
         producer.init_transactions().await?;
         let mut ends = Vec::new();
         for number in 0..count {
-            let store = task::blocking_here(|| self.queries.state.temporary.create())?;
-            let (mut comparison, own) =
-                (Comparison { store, position: Bytes::new() }, TopicPartition::new(topic, number));
-            for (side, partition) in [(NEW, TopicPartition::new(query.staging_topic(), number)), (OLD, own.clone())] {
-                comparison = Box::pin(self.read_into(comparison, side, partition)).await?;
-            }
-            loop {
-                let records;
-                (records, comparison) = task::blocking("view difference", || (comparison.next(), comparison)).await;
-                match records? {
-                    None => break,
-                    Some(records) if records.is_empty() => {}
-                    Some(records) => Box::pin(self.write(&producer, query, &own, &records)).await?,
-                }
-            }
-            ends.push(state_topic::offset(&self.admin, &own, OffsetSpec::Latest).await?);
+            let writer =
+                Writer { engine: self, query, producer: &producer, partition: TopicPartition::new(topic, number) };
+            Box::pin(writer.run()).await?;
+            ends.push(state_topic::offset(&self.admin, &writer.partition, OffsetSpec::Latest).await?);
         }
         Ok(ends)
-    }
-
-    /// Reads a partition up to its high watermark, which waits for the transactions that are still open.
-    async fn read_into(
-        &self,
-        mut comparison: Comparison,
-        side: u8,
-        partition: TopicPartition,
-    ) -> Result<Comparison, BoxError> {
-        state_topic::await_confirmed_leaders(&self.admin, std::slice::from_ref(&partition)).await?;
-        let end = state_topic::offset(&self.admin, &partition, OffsetSpec::Latest).await?;
-        let mut consumer = self.view_consumer()?;
-        consumer.assign([partition.clone()]);
-        consumer.seek_to_beginning(&partition)?;
-        let begin = || CatchUp::new(vec![(partition.clone(), end)], Timeout::Total(READ_TIMEOUT)).skip_empty();
-        let mut catch_up = begin();
-        while !catch_up.is_complete(&consumer).map_err(|error| error.into_client_error(&partition))? {
-            let records = consumer.poll(POLL_TIMEOUT).await?;
-            if !records.is_empty() {
-                let add = move || comparison.add(side, &records).map(|()| comparison);
-                (comparison, catch_up) = (task::blocking("view difference", add).await?, begin());
-            }
-        }
-        Ok(comparison)
-    }
-
-    /// Writes records in one transaction. They are outdated if another server has finished the switch meanwhile.
-    async fn write(
-        &self,
-        producer: &Producer,
-        query: &PersistentQuery,
-        to: &TopicPartition,
-        records: &[Record],
-    ) -> Result<(), BoxError> {
-        self.journal.refresh().await?;
-        if !self.journal.state().queries.get(&query.plan.id).is_some_and(|current| current.is_switching()) {
-            return Err("the switch has ended".into());
-        }
-        producer.begin_transaction()?;
-        for (key, value) in records {
-            let (partition, key, value) = (Some(to.partition), Some(&key[..]), value.as_deref());
-            // A failed delivery fails the commit.
-            drop(
-                producer
-                    .send(ProducerRecord { topic: &to.topic, partition, key, value, ..ProducerRecord::default() })
-                    .await?,
-            );
-        }
-        Ok(producer.commit_transaction().await?)
     }
 
     /// A consumer of committed rows that fails instead of skipping any.

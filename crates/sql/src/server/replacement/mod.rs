@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use ottla_client::Admin;
 use ottla_client::admin::{ConfigResource, NewTopic};
 use ottla_env::diagnostic::Diagnostic;
+use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use ottla_streams::BoxError;
 
@@ -34,7 +34,9 @@ pub(super) use rules::{Replacement, Step};
 /// How long the statement waits for the switch.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The pause after a failed step is as long as that step, within these limits.
+const MIN_RETRY_PAUSE: Duration = Duration::from_secs(2);
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// How long the staging topic remains for the scans that have begun during the switch.
 const STAGING_RETENTION: Duration = Duration::from_secs(60);
 /// The configuration that the staging topic shares with the topic of the view.
@@ -69,22 +71,27 @@ pub(super) async fn create_staging_topic(admin: &Admin, query: &PersistentQuery)
 }
 
 impl Engine {
-    /// Advances the replacements of the service. Returns when the journal has stopped.
+    /// Runs a task for each replacement of the service. Returns when the journal has stopped.
     pub(super) async fn replace_views(self: &Arc<Self>) {
-        let mut journal = self.journal.clone();
+        let (mut journal, mut tasks) = (self.journal.clone(), BTreeMap::new());
         loop {
             let state = journal.state();
-            let staged = Vec::from_iter(state.queries.values().filter(|query| query.is_staged()));
-            if staged.is_empty() {
-                let Some(_) = journal.changed().await else { return };
-                continue;
+            tasks.retain(|id, _| state.queries.get(id).is_some_and(|query| query.is_staged()));
+            for (id, _) in state.queries.iter().filter(|(_, query)| query.is_staged()) {
+                let start =
+                    || task::spawn("view replacement", Arc::clone(self).replace_view(id.clone())).abort_on_drop();
+                tasks.entry(id.clone()).or_insert_with(start);
             }
-            if journal.is_read() {
-                join_all(staged.into_iter().map(|query| Box::pin(self.advance(query)))).await;
-                time::sleep(POLL_INTERVAL).await;
-            } else {
-                time::sleep(RETRY_PAUSE).await;
+            let Some(_) = journal.changed().await else { return };
+        }
+    }
+
+    async fn replace_view(self: Arc<Self>, id: String) {
+        while let Some(query) = self.journal.state().queries.get(&id).cloned() {
+            if self.journal.is_read() {
+                Box::pin(self.advance(&query)).await;
             }
+            time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -115,7 +122,7 @@ impl Engine {
 
     /// Takes the next step of a replacement if it is ready for it.
     async fn advance(self: &Arc<Self>, query: &PersistentQuery) {
-        let id = query.plan.id.clone();
+        let (id, began) = (query.plan.id.clone(), Instant::now());
         let step = async {
             let step = match &query.replacement {
                 // The first wait can end with a position that was current some seconds ago.
@@ -145,7 +152,7 @@ impl Engine {
         }
         tracing::warn!(query = id, error, "cannot continue the replacement of a view; retrying");
         self.queries.get(&id).into_iter().for_each(|running| *running.switch_error.lock() = Some(error.clone()));
-        time::sleep(RETRY_PAUSE).await;
+        time::sleep(began.elapsed().clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE)).await;
     }
 
     /// Waits for the replacement with this query, so that the next statement sees the new result of a small view.

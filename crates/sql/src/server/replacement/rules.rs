@@ -87,7 +87,7 @@ impl<'s> Columns<'s> {
         }
     }
 
-    /// For a dependent object that may use all columns, by their positions.
+    /// For one of ksqlDB's queries, which keeps the columns that it was created with.
     fn check_appended(&self, dependent: &str) -> Result {
         match self.new.starts_with(&self.old) {
             true => Ok(()),
@@ -111,7 +111,13 @@ impl<'s> Columns<'s> {
 
     fn check_change(&self, change: &Change) -> Result {
         match change {
-            Change::AddView(view) if view.reads.contains(self.view) => self.check_appended(&view.name),
+            Change::AddView(view) if view.reads.contains(self.view) => match self.new == self.old {
+                true => Ok(()),
+                false => refuse(format!(
+                    "The replacement of {} cannot change its columns, because the view {} reads it.",
+                    self.view, view.name
+                )),
+            },
             Change::AddIndex(index) if index.view == self.view => self
                 .check_kept(&format!("the index {}", index.name), |name| index.columns.iter().any(|own| own == name)),
             _ => Ok(()),
@@ -159,8 +165,8 @@ impl Metastore {
         let columns = Columns::new(old, new);
         // The topic keeps superseded records, which readers would decode with the new type.
         let is_retyped =
-            |old: &&&Field| columns.new.iter().any(|new| new.name.eq_ignore_ascii_case(&old.name) && new != *old);
-        if let Some(Field { name, sql_type }) = columns.old.iter().find(is_retyped) {
+            |old: &&Field| columns.new.iter().any(|new| new.name.eq_ignore_ascii_case(&old.name) && new != old);
+        if let Some(Field { name, sql_type }) = self.former_columns(plan).iter().find(is_retyped) {
             return refuse(format!(
                 "A replacement cannot change the column {} from {sql_type}. Cast it, or give it another name.",
                 quoted(name)
@@ -170,6 +176,15 @@ impl Metastore {
         let indexes = self.catalog.indexes().values().cloned().map(Change::AddIndex);
         let mut objects = indexes.chain(self.catalog.views().values().cloned().map(Change::AddView));
         objects.try_for_each(|object| columns.check_change(&object))
+    }
+
+    /// All columns that a view has had before the replacement of a plan.
+    pub(in crate::server) fn former_columns(&self, plan: &Plan) -> Vec<Field> {
+        let Some(Change::Replace { source }) = &plan.change else { return Vec::new() };
+        let mut all = self.view_query(&source.name).map(|query| query.former_columns.clone()).unwrap_or_default();
+        let current = self.catalog.source(&source.name).into_iter().flat_map(|view| view.schema.value());
+        all.extend(Vec::from_iter(current.filter(|field| !all.contains(field)).cloned()));
+        all
     }
 
     /// Whether a query reads a topic, directly or through other queries or their replacements.
@@ -182,6 +197,12 @@ impl Metastore {
             }
         }
         seen.contains(wanted)
+    }
+
+    /// Whether a view is switching from this query to another one.
+    pub(in crate::server) fn is_being_replaced(&self, id: &str) -> bool {
+        !self.queries.contains_key(id)
+            && self.queries.values().filter_map(|query| query.stopped_query()).any(|(own, _)| own == id)
     }
 
     /// Refuses to end a query while the topic of its view has a part of each result.

@@ -7,7 +7,6 @@
 
 use std::ops::{Bound, ControlFlow};
 
-use bytes::Bytes;
 use ottla_streams::BoxError;
 
 use crate::relational::encoding::{Reader, after, digest, put_comparable, put_row};
@@ -43,6 +42,10 @@ pub(super) enum Update {
 }
 
 impl Update {
+    pub(super) fn bytes(&self) -> usize {
+        size_of::<Self>() + if let Self::Row { values, row } = self { values.len() + row.len() } else { 0 }
+    }
+
     /// `indexed` has the positions of the indexed columns.
     pub(super) fn of_row(row: &[&Value], indexed: &[usize]) -> Self {
         let mut bytes = Vec::new();
@@ -57,15 +60,17 @@ pub(super) struct Entries {
     pub(super) build: u64,
     /// The number of keys whose last record cannot be read.
     pub(super) unreadable: usize,
+    /// Whether they have only a part of a large transaction.
+    pub(super) is_partial: bool,
 }
 
 impl Entries {
     pub(super) fn new(store: TemporaryStore, build: u64) -> Self {
-        Self { store, build, unreadable: 0 }
+        Self { store, build, unreadable: 0, is_partial: false }
     }
 
-    pub(super) fn apply(&mut self, key: &Bytes, update: Update) -> Result<(), BoxError> {
-        let by_key = [&[BY_KEY], &key[..]].concat();
+    pub(super) fn apply(&mut self, key: &[u8], update: Update) -> Result<(), BoxError> {
+        let by_key = [&[BY_KEY], key].concat();
         let (old, new) = (
             self.store.get(&by_key)?,
             match &update {

@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ottla_client::{Consumer, ConsumerRecord, TopicPartition};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
@@ -26,8 +25,8 @@ use crate::server::replacement::Replacement;
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often the end offsets are looked up, to find out for how long the index has been behind.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// The updates between which a lookup can run.
-const UPDATES_PER_LOCK: usize = 500;
+/// The size of the updates that wait for the end of their transactions.
+const MAX_PENDING_BYTES: usize = 4 << 20;
 /// The pause after a failure doubles up to the maximum, because each attempt reads the whole view.
 const MIN_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const MAX_RETRY_PAUSE: Duration = Duration::from_mins(30);
@@ -37,9 +36,22 @@ struct Follower<'f> {
     engine: &'f Arc<Engine>,
     index: &'f Arc<Index>,
     consumer: Consumer,
-    /// It is on the blocking pool while it decodes.
-    reader: Option<SourceReader>,
+    /// It is on the blocking pool while it works.
+    updater: Option<Updater>,
+    /// The last stable offsets up to which the pending updates are applied together, so that a lookup never sees a part
+    /// of a transaction.
+    ends: Option<Offsets>,
     position: Position,
+}
+
+type Offsets = BTreeMap<i32, i64>;
+
+/// Turns records into updates, and applies these.
+struct Updater {
+    index: Arc<Index>,
+    reader: SourceReader,
+    /// Each with the partition, the offset and the key of its record.
+    pending: Vec<(i32, i64, Vec<u8>, Update)>,
 }
 
 impl Engine {
@@ -74,9 +86,13 @@ impl Engine {
             *own.entries.write() = Some(Entries::new(engine.queries.state.temporary.create()?, build));
             Ok::<_, BoxError>(reader)
         };
-        let (reader, position) =
-            (Some(task::blocking("index", open).await?), Position { build, ..Position::default() });
-        let mut follower = Follower { engine: self, index, consumer: self.view_consumer()?, reader, position };
+        let updater = Some(Updater {
+            index: Arc::clone(index),
+            reader: task::blocking("index", open).await?,
+            pending: Vec::new(),
+        });
+        let (consumer, position) = (self.view_consumer()?, Position { build, ..Position::default() });
+        let mut follower = Follower { engine: self, index, consumer, updater, ends: None, position };
         let query = self.journal.state().queries.get(&index.query).cloned();
         let mut starts = Vec::new();
         if let Some(topic) = query.filter(|query| query.is_staged()).map(|query| query.staging_topic()) {
@@ -140,50 +156,77 @@ impl Follower<'_> {
         }
     }
 
-    /// Applies the next records, and publishes the position. Returns whether there were any.
+    /// Applies the next records, and publishes the position. Returns whether it has made progress.
     async fn poll(&mut self, timeout: Duration) -> Result<bool, BoxError> {
+        self.engine.queries.state.temporary.check_room()?;
         let records = self.consumer.poll(timeout).await?;
-        let has_records = !records.is_empty();
-        if let Some(mut reader) = self.reader.take_if(|_| has_records) {
-            let index = Arc::clone(self.index);
-            let permit = self.engine.registry_permit(index.source.topic.uses_registry()).await?;
-            let apply = move || index.apply(&mut reader, &records).map(|()| (reader, permit));
-            self.reader = Some(task::blocking("index", apply).await?.0);
+        let (has_records, mut read, mut stable) = (!records.is_empty(), Offsets::new(), Offsets::new());
+        for own in self.consumer.assignment() {
+            let Some(position) = self.consumer.position(&own) else { continue };
+            read.insert(own.partition, position);
+            stable.insert(own.partition, self.consumer.high_watermark(&own).unwrap_or(0).max(position));
         }
-        let offsets = self.consumer.assignment().into_iter();
-        self.position.offsets =
-            offsets.filter_map(|own| Some((own.partition, self.consumer.position(&own)?))).collect();
-        self.index.progress.send_replace(Progress::At(self.position.clone()));
-        Ok(has_records)
+        if has_records || self.updater.as_ref().is_some_and(|updater| !updater.pending.is_empty()) {
+            self.ends.get_or_insert(stable);
+        }
+        let is_idle = self.ends.is_none();
+        let reached = self.ends.take_if(|ends| ends.iter().all(|(partition, end)| read.get(partition) >= Some(end)));
+        if let Some(mut updater) = self.updater.take_if(|_| has_records || reached.is_some()) {
+            let permit = self.engine.registry_permit(self.index.source.topic.uses_registry()).await?;
+            let (engine, ends) = (Arc::clone(self.engine), reached.clone());
+            let apply = move || {
+                let _permit = permit;
+                updater.add(&records, ends.as_ref())?;
+                engine.queries.state.temporary.check_room().map(|()| updater)
+            };
+            self.updater = Some(task::blocking("index", apply).await?);
+        }
+        if let Some(offsets) = if is_idle { Some(read) } else { reached.clone() } {
+            self.position.offsets = offsets;
+            self.index.progress.send_replace(Progress::At(self.position.clone()));
+        }
+        Ok(has_records || reached.is_some())
     }
 }
 
-impl Index {
-    fn apply(&self, reader: &mut SourceReader, records: &[ConsumerRecord]) -> Result<(), BoxError> {
-        for some in records.chunks(UPDATES_PER_LOCK) {
-            let updates = some.iter().map(|record| self.decode(reader, record)).collect::<Result<Vec<_>, _>>()?;
-            let mut locked = self.entries.write();
-            let entries = locked.as_mut().ok_or("the index has no entries")?;
-            // A failure can leave a row without its entry.
-            updates
-                .into_iter()
-                .try_for_each(|(key, update)| entries.apply(&key, update))
-                .inspect_err(|_| *locked = None)?;
+impl Updater {
+    /// Applies the updates before some offsets. Without these, it applies all if too many are pending.
+    fn add(&mut self, records: &[ConsumerRecord], ends: Option<&Offsets>) -> Result<(), BoxError> {
+        for record in records {
+            let update = self.decode(record)?;
+            self.pending.push((
+                record.partition,
+                record.offset,
+                record.key.as_deref().unwrap_or_default().to_vec(),
+                update,
+            ));
         }
+        let bytes = self.pending.iter().map(|(.., key, update)| key.len() + update.bytes()).sum::<usize>();
+        if ends.is_none() && bytes <= MAX_PENDING_BYTES {
+            return Ok(());
+        }
+        let mut locked = self.index.entries.write();
+        let entries = locked.as_mut().ok_or("the index has no entries")?;
+        // It stays set after a failure, which can leave a row without its entry.
+        entries.is_partial = true;
+        let is_due = |partition: &i32, offset: &i64| ends.is_none_or(|ends| Some(offset) < ends.get(partition));
+        for (.., key, update) in self.pending.extract_if(.., |(partition, offset, ..)| is_due(partition, offset)) {
+            entries.apply(&key, update)?;
+        }
+        entries.is_partial = ends.is_none();
         Ok(())
     }
 
-    fn decode(&self, reader: &mut SourceReader, record: &ConsumerRecord) -> Result<(Bytes, Update), BoxError> {
+    fn decode(&mut self, record: &ConsumerRecord) -> Result<Update, BoxError> {
         let ConsumerRecord { partition, offset, timestamp_ms, .. } = *record;
         let (key, value, headers) = (record.key.as_deref(), record.value.as_deref(), &record.headers[..]);
-        let update = match reader.read(&Record { partition, offset, timestamp_ms, key, value, headers }) {
+        Ok(match self.reader.read(&Record { partition, offset, timestamp_ms, key, value, headers }) {
             Ok(Outcome::Row { .. }) => {
-                Update::of_row(&Vec::from_iter((0..).map_while(|at| reader.field(at).ok())), &self.indexed)
+                Update::of_row(&Vec::from_iter((0..).map_while(|at| self.reader.field(at).ok())), &self.index.indexed)
             }
             Ok(Outcome::Tombstone | Outcome::Skipped(_)) => Update::Deleted,
             Err(ReadError::Registry(cause)) => return Err(cause.into()),
             Err(_) => Update::Unreadable,
-        };
-        Ok((record.key.clone().unwrap_or_default(), update))
+        })
     }
 }

@@ -23,6 +23,8 @@ use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::pull::Asked;
 use crate::server::pull::plan::Planned;
+use crate::server::pull::snapshot::Snapshot;
+use crate::server::pull::view::ViewGuard;
 use crate::server::session::LAG_WAIT;
 use crate::topology::Row;
 
@@ -36,6 +38,12 @@ const INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 const INDEX_TIMEOUT_WITHOUT_SCAN: Duration = Duration::from_secs(30);
 /// A scan streams a larger result.
 const MAX_BYTES: usize = 32 << 20;
+
+pub(in crate::server::pull) enum Lookup<T> {
+    Found(T),
+    /// The view must be scanned. It has a snapshot if it has been waited for.
+    Scan(Option<Box<(Snapshot, ViewGuard)>>),
+}
 
 /// The outcome of waiting for a view and for its index.
 #[derive(Clone)]
@@ -52,9 +60,9 @@ impl Check {
         now < self.renewed.map_or(self.made + MAX_AGE, |began| began + RENEWAL_TIMEOUT)
     }
 
-    /// The entries, unless they have been built again since, or a scan would find a record that it cannot read.
+    /// The entries, unless they have been built again since, or a scan would have another outcome.
     pub(super) fn usable<'e>(&self, entries: &'e Option<Entries>) -> Option<&'e Entries> {
-        entries.as_ref().filter(|entries| entries.build == self.build && entries.unreadable == 0)
+        entries.as_ref().filter(|entries| entries.build == self.build && entries.unreadable == 0 && !entries.is_partial)
     }
 }
 
@@ -71,25 +79,28 @@ impl Default for Usage {
 }
 
 impl Engine {
-    /// Waits for a view and its index. `None` if the index cannot be used.
+    /// Waits for a view and its index. A check takes the warnings about the view; otherwise they are added to `others`.
     async fn check_index(
         self: &Arc<Self>,
         asked: Asked<'_>,
-        view: &Arc<Source>,
-        index: &Index,
-    ) -> Result<Option<Check>, Fault> {
+        (view, index): (&Arc<Source>, &Index),
+        others: &mut Vec<Diagnostic>,
+    ) -> Result<Lookup<Check>, Fault> {
         let check = async {
             let mut warnings = Vec::new();
-            let (snapshot, _guard) = Box::pin(self.view_snapshot(asked, view, &mut warnings)).await?;
+            let (snapshot, guard) = Box::pin(self.view_snapshot(asked, view, &mut warnings)).await?;
             let timeout = if self.check_table_scan(asked).is_ok() { INDEX_TIMEOUT } else { INDEX_TIMEOUT_WITHOUT_SCAN };
-            let Ok(build) = index.reach(&snapshot, timeout).await else { return Ok(None) };
+            let Ok(build) = index.reach(&snapshot, timeout).await else {
+                others.append(&mut warnings);
+                return Ok(Lookup::Scan(Some(Box::new((snapshot, guard)))));
+            };
             Box::pin(self.add_topic_warnings(asked, &view.topic.name, &snapshot, &mut warnings)).await;
-            Ok(Some(Check { build, warnings, made: Instant::now(), renewed: None }))
+            Ok(Lookup::Found(Check { build, warnings, made: Instant::now(), renewed: None }))
         };
-        let outcome: Result<Option<Check>, Fault> = check.await;
+        let outcome: Result<_, Fault> = check.await;
         let (user, now, mut usage) = (asked.actor.name().unwrap_or_default(), Instant::now(), index.usage.lock());
         usage.checks.retain(|own, check| own != user && check.is_valid(now));
-        if let Ok(Some(check)) = &outcome
+        if let Ok(Lookup::Found(check)) = &outcome
             && asked.is_postgres
         {
             usage.checks.insert(user.to_owned(), check.clone());
@@ -124,7 +135,7 @@ impl Engine {
                 };
                 // After a failure, the next lookup makes a check of its own, and reports its error.
                 match engine.validate_access(Operation::Read, BTreeSet::from([view.topic.name.clone()])).await {
-                    Ok(()) => _ = Box::pin(engine.check_index(asked, &view, &index)).await,
+                    Ok(()) => _ = Box::pin(engine.check_index(asked, (&view, &index), &mut Vec::new())).await,
                     Err(_) => index.usage.lock().checks.clear(),
                 }
             });
@@ -132,14 +143,14 @@ impl Engine {
         Some(check.clone())
     }
 
-    /// The rows of a view that meet the condition of a query. `None` if the view must be scanned.
+    /// The rows of a view that meet the condition of a query.
     pub(in crate::server::pull) async fn look_up_in_index(
         self: &Arc<Self>,
         asked: Asked<'_>,
         view: &Arc<Source>,
         reading: &Reading,
         planned: &mut Planned,
-    ) -> Result<Option<(Vec<Row>, Counted)>, Fault> {
+    ) -> Result<Lookup<(Vec<Row>, Counted)>, Fault> {
         let (engine, own, checks) =
             (Arc::clone(self), (Arc::clone(view), reading.clone()), Arc::clone(&planned.program.checks));
         let plan = move || {
@@ -152,13 +163,16 @@ impl Engine {
         };
         let planning = reading.filter.is_some().then(|| task::blocking("lookup planning", plan));
         let Some((index, prefixes, filter)) = futures_util::future::OptionFuture::from(planning).await.flatten() else {
-            return Ok(None);
+            return Ok(Lookup::Scan(None));
         };
         let check = match self.recent_check(asked, view, &index) {
-            None => Box::pin(self.check_index(asked, view, &index)).await?,
-            recent => recent,
+            Some(recent) => recent,
+            None => match Box::pin(self.check_index(asked, (view, &index), &mut planned.warnings)).await? {
+                Lookup::Found(check) => check,
+                Lookup::Scan(taken) => return Ok(Lookup::Scan(taken)),
+            },
         };
-        let (Some(check), memory) = (check, self.budget.memory().clone()) else { return Ok(None) };
+        let memory = self.budget.memory().clone();
         let read = move || {
             let (locked, mut rows, mut counted, mut bytes) = (index.entries.read(), Vec::new(), Counted::default(), 0);
             let mut take = |row: Row| {
@@ -179,9 +193,11 @@ impl Engine {
             }
             Some((rows, counted, check.warnings))
         };
-        let Some((rows, counted, warnings)) = task::blocking("lookup", read).await else { return Ok(None) };
+        let Some((rows, counted, warnings)) = task::blocking("lookup", read).await else {
+            return Ok(Lookup::Scan(None));
+        };
         self.check_unchanged(view)?;
         planned.warnings.extend(warnings);
-        Ok(Some((rows, counted)))
+        Ok(Lookup::Found((rows, counted)))
     }
 }

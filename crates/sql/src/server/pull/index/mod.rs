@@ -27,6 +27,7 @@ use crate::server::metastore::{Metastore, PersistentQuery};
 use crate::server::reports::VIEW_CATCHING_UP;
 use crate::types::Field;
 use entries::Entries;
+pub(super) use lookup::Lookup;
 pub(in crate::server) use prepared::PreparedLookup;
 
 const MAX_INDEXES: usize = 200;

@@ -20,7 +20,7 @@ use crate::parser::parameter_index;
 use crate::planner::meant;
 use crate::relational::encoding::is_comparable;
 use crate::relational::{Batch, chain, operands};
-use crate::scan::RowFilter;
+use crate::scan::{RowFilter, weight};
 use crate::server::engine::Engine;
 use crate::server::metastore::Metastore;
 use crate::server::pull::Asked;
@@ -33,8 +33,8 @@ use crate::value::Value;
 
 /// A lookup that reads more rows runs on the blocking pool.
 const MAX_ROWS: usize = 200;
-/// So does one whose groups or sorted rows need more memory.
-const MAX_STATE_BYTES: usize = 512 << 10;
+/// So does one whose rows, groups or sorted rows need more memory.
+const MAX_BYTES: usize = 256 << 10;
 
 pub(in crate::server) struct PreparedLookup {
     /// The state for which it was planned.
@@ -149,10 +149,11 @@ impl PreparedLookup {
         }));
         let is_equal =
             |own: &Value, wanted: &Value| !own.is_null() && (own == wanted || prefix([own]) == prefix([wanted]));
-        let mut rows = Vec::new();
+        let (mut rows, mut bytes) = (Vec::new(), 0);
         let mut take = |row: Row| {
+            bytes += weight(&row);
             rows.push(row);
-            if rows.len() > MAX_ROWS { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if rows.len() > MAX_ROWS || bytes > MAX_BYTES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         check.usable(&*index.entries.try_read()?)?.visit(&key, index.fields.len(), &mut take).ok()?.continue_value()?;
         rows.retain(|row| self.equalities.iter().all(|(at, parameter)| is_equal(&row[*at], &parameters[*parameter])));
@@ -166,7 +167,7 @@ impl PreparedLookup {
         let mut batch = Batch::new(&self.planned.plan, Arc::clone(&self.planned.program));
         let settle = |batch: &mut Batch| {
             while !batch.is_full() && batch.work()? {}
-            Ok::<_, String>(!batch.is_full() && batch.state_bytes().0 < MAX_STATE_BYTES)
+            Ok::<_, String>(!batch.is_full() && batch.state_bytes().0 < MAX_BYTES)
         };
         for row in rows {
             if !settle(&mut batch)? {
