@@ -22,6 +22,12 @@ pub trait Converter: Debug + Send + Sync {
         None
     }
 
+    /// The text of [`SCHEMA_HEADER`](crate::capture::SCHEMA_HEADER), if a record with this value has one.
+    #[doc(hidden)]
+    fn schema_header(&self, _value: &Data) -> Result<Option<String>, DataError> {
+        Ok(None)
+    }
+
     /// The data of a record's key or value.
     fn to_data<'a>(&'a self, topic: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>>;
 

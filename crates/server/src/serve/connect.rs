@@ -30,6 +30,7 @@ pub(crate) fn converters(is_set: impl Fn(&str) -> bool) -> Vec<(&'static str, &'
     // A format that the user chooses keeps Kafka's encoding.
     if !is_set("value.converter") && !is_set("value.converter.schemas.enable") {
         converters.push(("value.converter.decimal.format", "STRING"));
+        converters.push(("value.converter.row.schema.header", "true"));
     }
     converters
 }

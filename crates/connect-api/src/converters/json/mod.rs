@@ -1,6 +1,7 @@
 //! [`JsonConverter`]: JSON with a schema around it, or without.
 
 mod branch;
+mod described;
 mod dialect;
 mod digits;
 mod keys;
@@ -22,6 +23,7 @@ pub(super) use write::ValueWriter;
 use self::keys::Keys;
 use self::node::Node;
 use super::class::{ConverterClass, Role};
+use crate::capture::row_schema;
 use crate::config::{Config, ConfigKey, ConfigType, Importance, Valid};
 use crate::data::{Data, Schema, Value};
 use crate::{Converter, DataError, Work};
@@ -88,9 +90,15 @@ const ALLOW_LOSS: ConfigKey = ConfigKey {
     ..REPLACE_NULL
 };
 
+const SCHEMA_HEADER: ConfigKey = ConfigKey {
+    name: "row.schema.header",
+    doc: "Whether a change event without a schema has the types of its row in the header __ottla.schema, which SQL needs.",
+    ..REPLACE_NULL
+};
+
 pub(super) static CLASS: ConverterClass = ConverterClass {
     name: "org.apache.kafka.connect.json.JsonConverter",
-    properties: &[ENABLE, CACHE_SIZE, CONTENT, DECIMAL_FORMAT, REPLACE_NULL, ALLOW_LOSS],
+    properties: &[ENABLE, CACHE_SIZE, CONTENT, DECIMAL_FORMAT, REPLACE_NULL, ALLOW_LOSS, SCHEMA_HEADER],
     uses_registry: false,
     make: |config, role, _| Ok(Arc::new(JsonConverter { role: Some(role), ..JsonConverter::new(config)? })),
 };
@@ -100,6 +108,7 @@ pub(super) static CLASS: ConverterClass = ConverterClass {
 struct Known {
     /// It keeps its address as long as it is here.
     _schema: Arc<Schema>,
+    /// Of the whole schema, or of the part that a header describes.
     text: String,
     keys: Option<Keys>,
 }
@@ -108,6 +117,7 @@ struct Known {
 #[derive(Debug)]
 pub struct JsonConverter {
     has_schemas: bool,
+    describes_rows: bool,
     rounds: bool,
     /// `None` inside a connector.
     role: Option<Role>,
@@ -144,6 +154,7 @@ impl JsonConverter {
             rounds: config.boolean(&ALLOW_LOSS)?,
             role: None,
             has_schemas: config.boolean(&ENABLE)?,
+            describes_rows: config.boolean(&SCHEMA_HEADER)? && !config.boolean(&ENABLE)?,
             content,
             writer: ValueWriter { dialect: Dialect::Kafka, null_is_default, numeric_decimals, string_decimals },
             reader,
@@ -185,10 +196,23 @@ impl JsonConverter {
             return Ok(known);
         }
         let mut text = String::new();
-        schema::write(self.writer, &mut text, schema, None, 0)?;
+        let described = self.describes_rows.then(|| described::event(schema, self.writer.string_decimals));
+        schema::write(self.writer, &mut text, described.as_ref().unwrap_or(schema), None, 0)?;
         let known = Arc::new(Known { _schema: Arc::clone(schema), text, keys: Keys::new(schema, 0) });
         self.remember(&self.written, address, Arc::clone(&known), known.text.len());
         Ok(known)
+    }
+
+    /// The data of a change event without a schema, given its [header](crate::capture::SCHEMA_HEADER).
+    ///
+    /// # Errors
+    /// When the header is no schema, or the bytes do not fit it.
+    #[doc(hidden)]
+    pub fn read_described(&self, header: &[u8], bytes: &[u8]) -> Result<Data, DataError> {
+        let schema = str::from_utf8(header).ok().and_then(|text| text.strip_prefix(described::PREFIX));
+        let schema = self.schema(schema.ok_or_else(|| DataError::new("the header is not a schema"))?)?;
+        let text = str::from_utf8(bytes).map_err(|_| DataError::new("the data is not valid UTF-8"))?;
+        self.data(schema, Some(&parse_json(text)?))
     }
 
     /// The data of JSON, as [`Converter::to_data`] returns it.
@@ -267,6 +291,11 @@ impl Converter for JsonConverter {
 
     fn bytes_now(&self, data: &Data) -> Option<Result<Option<Vec<u8>>, DataError>> {
         Some(self.write(data))
+    }
+
+    fn schema_header(&self, value: &Data) -> Result<Option<String>, DataError> {
+        let event = value.schema.as_ref().filter(|schema| self.describes_rows && row_schema(schema).is_some());
+        event.map(|schema| Ok([described::PREFIX, &self.known(schema)?.text].concat())).transpose()
     }
 
     fn to_data<'a>(&'a self, _: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>> {

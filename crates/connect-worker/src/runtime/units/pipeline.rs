@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
+use ottla_connect_api::capture::SCHEMA_HEADER;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin, SinkRecord};
 use ottla_connect_api::converters::Role;
@@ -156,6 +157,10 @@ impl Pipeline {
     pub(super) async fn encode(&mut self, record: &mut Record) -> Result<Encoded, Failure> {
         let key = self.key.to_bytes(&record.topic, &record.key).await?;
         let value = self.value.to_bytes(&record.topic, &record.value).await?;
+        let schema = self.value.made.converter.schema_header(&record.value);
+        if let Some(text) = schema.map_err(|cause| self.value.failure(cause))? {
+            record.headers.push((SCHEMA_HEADER.to_owned(), Data { schema: None, value: Value::String(text) }));
+        }
         let headers = match std::mem::take(&mut record.headers) {
             headers if headers.is_empty() => None,
             headers => Some(self.encode_headers(&record.topic, headers).await?),
