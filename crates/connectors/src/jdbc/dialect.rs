@@ -1,6 +1,7 @@
 //! [`Dialect`]: the SQL of a database.
 
 use ottla_connect_api::DataError;
+use ottla_connect_api::capture::NUMERIC;
 use ottla_connect_api::data::{Logical, Schema, Type};
 
 use super::table::TableName;
@@ -206,6 +207,9 @@ impl Sql {
             };
             return Ok(self.choose(postgres, mysql, "NUMERIC").to_owned());
         }
+        if let Some(kind) = type_of_view(schema).filter(|_| self.dialect == Dialect::Postgres) {
+            return Ok(kind.to_owned());
+        }
         let (postgres, mysql, sqlite) = match &schema.kind {
             Type::Int8 => ("SMALLINT", "TINYINT", "INTEGER"),
             Type::Int16 => ("SMALLINT", "SMALLINT", "INTEGER"),
@@ -235,6 +239,17 @@ impl Sql {
             Dialect::Mysql => mysql,
             Dialect::Sqlite => sqlite,
         }
+    }
+}
+
+/// PostgreSQL's type for a number or a timestamp that a materialized view writes as a string. Debezium's schemas of
+/// these names have a version, and years that PostgreSQL does not parse.
+fn type_of_view(schema: &Schema) -> Option<&'static str> {
+    match (&schema.kind, schema.name.as_deref()?, schema.version) {
+        (Type::String, NUMERIC, _) => Some("DECIMAL"),
+        (Type::String, "io.debezium.time.IsoTimestamp", None) => Some("TIMESTAMP"),
+        (Type::String, "io.debezium.time.ZonedTimestamp", None) => Some("TIMESTAMPTZ"),
+        _ => None,
     }
 }
 
@@ -301,6 +316,15 @@ mod tests {
              `state` LONGTEXT CHARACTER SET utf8mb4 DEFAULT ('a\\\\b') NOT NULL, \
              `price` DECIMAL(65,2) NOT NULL, `at` DATETIME(3) NULL, `raw` LONGBLOB NOT NULL, PRIMARY KEY(`id`))"
         );
+    }
+
+    #[test]
+    fn the_numbers_and_timestamps_of_a_view_get_their_types_in_postgresql() {
+        let string = |name: &str| Schema::new(Type::String).named(name);
+        let (local, zoned) = (string("io.debezium.time.IsoTimestamp"), string("io.debezium.time.ZonedTimestamp"));
+        let captured = Schema { version: Some(1), ..zoned.clone() };
+        let kinds = [string(NUMERIC), local, zoned, captured].map(|schema| POSTGRES.kind(&schema, None).unwrap());
+        assert_eq!(kinds, ["DECIMAL", "TIMESTAMP", "TIMESTAMPTZ", "TEXT"]);
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub(super) const QUOTES: ConfigKey = key(
     Some("always"),
     OneOf(&["always", "never"]),
     Medium,
-    "Whether table and column names are quoted, which preserves their case.",
+    "Whether table and column names are quoted, which preserves their case. Unless it is set, a sink uses lower case in PostgreSQL for the uppercase columns that SQL writes in Avro.",
 );
 
 pub(super) const INSERT_MODE: ConfigKey = key(

@@ -111,6 +111,18 @@ fn header<'r>(record: &'r SinkRecord, name: &str) -> Option<&'r Data> {
 /// The end of the name that the schemas of Debezium's events have.
 const ENVELOPE: &str = ".Envelope";
 
+/// The beginning of the names that SQL gives its Avro schemas.
+const SQL_NAMESPACE: &str = "io.confluent.ksql.avro_schemas.";
+
+fn has_sql_schema(data: &Data) -> bool {
+    data.schema.as_ref().and_then(|schema| schema.name.as_ref()).is_some_and(|name| name.starts_with(SQL_NAMESPACE))
+}
+
+/// Whether a SQL query has written a record in Avro.
+pub(super) fn is_of_sql(record: &SinkRecord) -> bool {
+    has_sql_schema(&record.record.key) || has_sql_schema(&record.record.value)
+}
+
 /// Which parts of a record become which columns.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Layout {
@@ -166,6 +178,22 @@ impl Layout {
             return Err(DataError::new("none of its fields maps to a column"));
         }
         Ok(Self { keys, others, shadowed })
+    }
+
+    /// Gives the fields that SQL has named without quotes, and so in upper case, the lower case of PostgreSQL.
+    pub(super) fn fold_names(&mut self, record: &SinkRecord) {
+        let taken: Vec<String> = self.keys.iter().chain(&self.others).map(|target| target.name.clone()).collect();
+        for target in self.keys.iter_mut().chain(&mut self.others) {
+            let part = match target.place {
+                Place::KeyField(_) => &record.record.key,
+                Place::ValueField(_) => &record.record.value,
+                _ => continue,
+            };
+            let folded = target.name.to_lowercase();
+            if has_sql_schema(part) && !target.name.contains(char::is_lowercase) && !taken.contains(&folded) {
+                target.name = folded;
+            }
+        }
     }
 
     /// The names of the keys and of the other columns.

@@ -462,13 +462,19 @@ impl JdbcSinkTask {
     /// Makes the table fit a record, and the statement for it and for others with its schemas.
     async fn learn(&mut self, record: &SinkRecord, action: Action) -> Result<Option<Known>, DataError> {
         let is_tombstone = action == Action::Delete;
-        let layout = Layout::new(&self.settings, record).map_err(DataError::invalid_record)?;
+        let mut layout = Layout::new(&self.settings, record).map_err(DataError::invalid_record)?;
         let name = self.settings.table_format.replace("${topic}", &record.record.topic);
         let quotes = self.settings.access.quotes;
         self.connected().await?;
         let database = self.database.as_mut().ok_or_else(|| DataError::retriable("not connected"))?;
         let table = tables::named(database, &name).await?;
         let sql = Sql { dialect: database.dialect(), quotes };
+        if sql.dialect == Dialect::Postgres && self.settings.folds_names && layout::is_of_sql(record) {
+            let columns = &self.tables.current(database, sql, &table).await?.definition.columns;
+            if !columns.iter().any(|column| column.name.contains(char::is_uppercase)) {
+                layout.fold_names(record);
+            }
+        }
         let table = match is_tombstone {
             true => self.tables.current(database, sql, &table).await?,
             false => self.tables.fit(database, &self.settings, &table, &layout).await?,

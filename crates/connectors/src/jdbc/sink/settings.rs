@@ -7,7 +7,7 @@ use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 
 use super::super::properties::{
     AUTO_CREATE, AUTO_EVOLVE, Access, BATCH_SIZE, DELETE_ENABLED, FIELDS_WHITELIST, INSERT_MODE, MAX_RETRIES,
-    PK_FIELDS, PK_MODE, RETRY_BACKOFF, TABLE_NAME_FORMAT, VALUE_COLUMN, duration,
+    PK_FIELDS, PK_MODE, QUOTES, RETRY_BACKOFF, TABLE_NAME_FORMAT, VALUE_COLUMN, duration,
 };
 use crate::database::conversions::{Conversions, removed_values};
 
@@ -44,6 +44,8 @@ pub(super) struct Settings {
     pub(super) whitelist: Vec<String>,
     pub(super) table_format: String,
     pub(super) value_column: String,
+    /// Whether the unquoted names of Ottla's SQL are in lower case in PostgreSQL.
+    pub(super) folds_names: bool,
     pub(super) deletes: bool,
     pub(super) creates: bool,
     pub(super) evolves: bool,
@@ -73,6 +75,7 @@ impl Settings {
             whitelist: config.list(&FIELDS_WHITELIST)?,
             table_format: config.string(&TABLE_NAME_FORMAT)?,
             value_column: config.string(&VALUE_COLUMN)?,
+            folds_names: !config.0.contains_key(QUOTES.name),
             deletes: config.optional_boolean(&DELETE_ENABLED)? != Some(false) && key_mode == KeyMode::RecordKey,
             creates: config.boolean(&AUTO_CREATE)?,
             evolves: config.boolean(&AUTO_EVOLVE)?,
