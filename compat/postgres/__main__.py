@@ -10,7 +10,7 @@ from pathlib import Path
 
 from launcher import Failure, postgresql_programs
 
-from . import ottla_only, programs, python_clients, serving, superset
+from . import captured, ottla_only, programs, python_clients, serving, superset
 from .servers import Servers, started
 
 type Client = Callable[[str], Iterator[object]]
@@ -39,6 +39,7 @@ CHECKS: dict[str, Callable[[Servers, Path], None]] = {
     "lookups": serving.lookups,
     "transactions": serving.transactions,
     "replacements": serving.replacements,
+    "captured": captured.tables,
     # It adds a topic, so it comes last.
     "topics": ottla_only.topics,
 }

@@ -26,7 +26,7 @@ mod text;
 mod windowed;
 mod with;
 
-pub(crate) use connect::{MessageId, ReaderSchema};
+pub(crate) use connect::{CAPTURED_TABLES, Captured, Event, EventReader, MessageId, ReaderSchema};
 pub(crate) use decimal::rounded;
 pub use error::FormatError;
 pub use format::{Format, FormatName};

@@ -8,7 +8,8 @@ use super::plan::{Column, Plan};
 use super::{Result, refuse};
 use crate::ast::SourceKind;
 use crate::catalog::{Coding, Schema, Source, StatementError, Topic};
-use crate::formats::{Format, FormatName, InferredObject, Wrapping};
+use crate::formats::{Captured, Format, FormatName, InferredObject, Wrapping};
+use crate::scan::Inferred;
 use crate::types::Field;
 
 /// The version of the plans that this release creates. It must increase with any change that an earlier release would
@@ -42,7 +43,10 @@ pub(crate) struct TopicColumns {
     key: Side,
     value: Side,
     /// The fields of its values, if they are JSON objects.
-    pub(crate) json: Option<InferredObject>,
+    json: Option<InferredObject>,
+    /// Present if it is read as a captured table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    captured: Option<Captured>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -127,17 +131,21 @@ impl Side {
 }
 
 impl TopicColumns {
-    pub(crate) fn new(source: &Source, json: Option<InferredObject>) -> Self {
+    pub(crate) fn new(source: &Source, Inferred { object: json, captured, .. }: Inferred) -> Self {
         let Source { topic, schema, .. } = source;
         let (key, value) = (Side::new(&topic.key, schema.key()), Side::new(&topic.value, schema.value()));
-        Self { topic: topic.name.clone(), key, value, json }
+        Self { topic: topic.name.clone(), key, value, json, captured }
     }
 
-    /// The topic as a stream.
+    pub(super) fn take_inferred(&mut self) -> Inferred {
+        Inferred { object: self.json.take(), captured: self.captured.clone(), ..Inferred::default() }
+    }
+
+    /// The topic as a stream, or as a captured table.
     pub(crate) fn source(&self, name: &str) -> Result<Arc<Source>> {
         Ok(Arc::new(Source {
             name: name.to_owned(),
-            kind: SourceKind::Stream,
+            kind: if self.captured.is_some() { SourceKind::Table } else { SourceKind::Stream },
             schema: Schema::of(self.key.fields(), self.value.fields()),
             topic: Topic {
                 name: self.topic.clone(),

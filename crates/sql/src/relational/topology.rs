@@ -147,7 +147,7 @@ impl View {
                 Some(index) => read.len() + index,
                 None => read.iter().position(|name| *name == field.name).unwrap_or(0),
             };
-            let inferred = input.topic.as_mut().map(|topic| topic.json.take());
+            let inferred = input.topic.as_mut().map(super::TopicColumns::take_inferred);
             let settings = ReaderSettings::new(definition.plan.typed(source), reading, inferred, environment)?;
             let (topic, is_table) = (source.topic.name.clone(), source.kind == SourceKind::Table);
             inputs.push(ViewSource { topic, is_table, settings, fields: all.iter().map(position).collect() });

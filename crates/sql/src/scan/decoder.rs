@@ -11,7 +11,9 @@ use super::sample::{Inferred, VALUE};
 use crate::ast::{Expression, SourceKind};
 use crate::catalog::schema::ROWTIME;
 use crate::catalog::{Source, StatementError, WindowType};
-use crate::formats::{FormatError, FormatName, JsonColumns, Layout, Part, ReadError, RowSerde, WindowedKey};
+use crate::formats::{
+    EventReader, FormatError, FormatName, JsonColumns, Layout, Part, ReadError, RowSerde, WindowedKey,
+};
 use crate::planner::column;
 use crate::relational::Reading;
 use crate::time::{Pattern, Zone};
@@ -74,6 +76,8 @@ pub(super) struct Decoder {
     window: Option<WindowedKey>,
     value: Codec,
     json: Option<JsonColumns>,
+    /// Reads the keys and values of a captured table, in place of the codecs.
+    events: Option<Box<EventReader>>,
     /// The JSON columns that are read before the filter, and those that are read only if it matches.
     early: Vec<usize>,
     late: Vec<usize>,
@@ -97,7 +101,7 @@ impl Decoder {
     pub(super) fn new(
         reading: &Reading,
         source: &Source,
-        inferred: Option<Inferred>,
+        mut inferred: Option<Inferred>,
         schemas: Option<&Arc<dyn SchemaStore>>,
         zone: Option<&Zone>,
     ) -> Result<Self, StatementError> {
@@ -126,6 +130,9 @@ impl Decoder {
             layout.serde(schemas.cloned()).map(|serde| Codec::Serde(Box::new(serde.with_standard_text())))
         };
         let is_topic = inferred.is_some();
+        let captured = inferred.as_mut().and_then(|inferred| inferred.captured.take());
+        let events = captured.map(|captured| EventReader::new(captured, source, &used_values, schemas)).transpose();
+        let events = events.map_err(|error| StatementError::new(error.to_string()))?.map(Box::new);
         let raw = |layout: &Layout| {
             layout.columns.last().filter(|_| is_topic && layout.format.name() == FormatName::Kafka).cloned()
         };
@@ -139,7 +146,7 @@ impl Decoder {
             || source.kind == SourceKind::Table
             || used.iter().any(|index| *index >= time_at + PSEUDO_COLUMNS);
         let mut key = match raw(&layout) {
-            _ if !uses_key => Codec::Unused,
+            _ if !uses_key || events.is_some() => Codec::Unused,
             Some(field) => Codec::Raw(field),
             None => serde(&layout)?,
         };
@@ -154,7 +161,10 @@ impl Decoder {
 
         let layout = Layout { part: Part::Value, format: coding.format.clone(), wrapping: coding.wrapping, columns };
         let (mut json, mut json_columns, mut warnings) = (JsonColumns::declared(&layout), headers_at, Vec::new());
-        let value = if let Some(last) = raw(&layout) {
+        let value = if events.is_some() {
+            json = None;
+            Codec::Unused
+        } else if let Some(last) = raw(&layout) {
             let note = inferred.as_ref().and_then(|inferred| inferred.note);
             warnings.extend(note.map(|note| Diagnostic::warning("no_columns_inferred", &source.topic.name, note)));
             let object = inferred.and_then(|inferred| inferred.object);
@@ -197,6 +207,7 @@ impl Decoder {
             window,
             value,
             json,
+            events,
             early,
             late,
             additions,
@@ -217,6 +228,9 @@ impl Decoder {
     }
 
     pub(super) fn read_key(&self, record: &Record<'_>, row: &mut [Value]) -> Result<(), ReadError> {
+        if let Some(events) = &self.events {
+            return events.read_key(record.key, record.headers, &mut row[self.key_at()..]);
+        }
         if matches!(self.key, Codec::Unused) {
             return Ok(());
         }
@@ -259,14 +273,21 @@ impl Decoder {
         }
     }
 
-    /// Reads at least the columns of the filter. Returns the argument for [`Self::read_rest`].
+    /// Reads at least the columns of the filter. Returns the argument for [`Self::read_rest`], or `None` for a change
+    /// event that deletes its row.
     pub(super) fn read_value<'r>(
         &mut self,
         record: &Record<'_>,
         bytes: &'r [u8],
         row: &mut [Value],
-    ) -> Result<&'r str, ReadError> {
-        let mut text = "";
+    ) -> Result<Option<&'r str>, ReadError> {
+        let (mut text, key_at) = ("", self.key_at());
+        if let Some(events) = &mut self.events {
+            let (values, key) = row.split_at_mut(key_at);
+            if !events.read_row((bytes, record.headers, record.timestamp_ms), key, values)? {
+                return Ok(None);
+            }
+        }
         if let Some(json) = &mut self.json {
             text = json.open(bytes)?;
             json.read(text, &self.early, row)?;
@@ -283,7 +304,7 @@ impl Decoder {
         };
         row[self.time_at + 1] = Value::Integer(record.partition);
         row[self.time_at + 2] = Value::Bigint(record.offset);
-        Ok(text)
+        Ok(Some(text))
     }
 
     pub(super) fn read_rest(&self, text: &str, row: &mut [Value]) -> Result<(), ReadError> {

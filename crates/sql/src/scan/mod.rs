@@ -135,10 +135,10 @@ impl Scan {
     /// Replaces or deletes the row of a key. `is_match` is the result of the filter, if a worker has decoded the
     /// record.
     fn update_table(&mut self, record: &Record<'_>, is_match: Option<bool>) -> Result<(), Failure> {
+        let (key, Some(table)) = (self.own.read_key(record)?, &mut self.table) else { return Ok(()) };
         if record.key.is_none() {
             return Err(Failure::Absent("The key is null"));
         }
-        let (key, Some(table)) = (self.own.read_key(record)?, &mut self.table) else { return Ok(()) };
         if let Some(retention) = &mut self.retention {
             retention.observe(record.partition, key);
             if table.keys() >= retention.sweep_at {

@@ -19,8 +19,8 @@ use crate::value::Value;
 pub(crate) struct ReaderSettings {
     source: Source,
     reading: Reading,
-    /// Present for a topic without a stream or table, with the fields of its JSON objects if it has such values.
-    inferred: Option<Option<InferredObject>>,
+    /// Present for a topic without a stream or table.
+    inferred: Option<Inferred>,
     schemas: Option<Arc<dyn SchemaStore>>,
     zone: Option<Zone>,
     requires_time: bool,
@@ -47,10 +47,10 @@ impl ReaderSettings {
     pub(crate) fn new(
         source: Source,
         reading: Reading,
-        mut inferred: Option<Option<InferredObject>>,
+        mut inferred: Option<Inferred>,
         environment: &Environment<'_>,
     ) -> Result<Self, StatementError> {
-        inferred.iter_mut().flatten().for_each(InferredObject::fix_fields);
+        inferred.iter_mut().flat_map(|inferred| &mut inferred.object).for_each(InferredObject::fix_fields);
         let (schemas, zone) = (environment.schemas.clone(), environment.functions.time_zone().cloned());
         let requires_time = environment.settings.throws_on_invalid_timestamp();
         let settings = Self { source, reading, inferred, schemas, zone, requires_time };
@@ -58,7 +58,7 @@ impl ReaderSettings {
     }
 
     pub(crate) fn reader(&self) -> Result<SourceReader, StatementError> {
-        let inferred = self.inferred.clone().map(|object| Inferred { object, ..Inferred::default() });
+        let inferred = self.inferred.clone();
         let mut decoder =
             Decoder::new(&self.reading, &self.source, inferred, self.schemas.as_ref(), self.zone.as_ref())?;
         decoder.requires_time |= self.requires_time;
@@ -71,15 +71,17 @@ impl SourceReader {
     pub(crate) fn read(&mut self, record: &Record<'_>) -> Result<Outcome, ReadError> {
         limit::of_row(|| {
             self.decoder.read_key(record, &mut self.row)?;
-            match self.decoder.value_of(record) {
-                _ if self.is_table && record.key.is_none() => Ok(Outcome::Skipped("The key is null")),
+            if self.is_table && record.key.is_none() {
+                return Ok(Outcome::Skipped("The key is null"));
+            }
+            let value = self.decoder.value_of(record);
+            match value.map(|value| self.decoder.read_value(record, value, &mut self.row)).transpose()?.flatten() {
                 None if self.is_table => {
                     self.row[..self.decoder.key_at()].fill(Value::Null);
                     Ok(Outcome::Tombstone)
                 }
                 None => Ok(Outcome::Skipped("The value is null")),
-                Some(value) => {
-                    let text = self.decoder.read_value(record, value, &mut self.row)?;
+                Some(text) => {
                     self.decoder.read_rest(text, &mut self.row)?;
                     Ok(Outcome::Row { time_ms: self.decoder.event_time(&self.row) })
                 }

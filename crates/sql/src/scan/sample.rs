@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
+use super::Record;
 use crate::catalog::{Schema, Source};
-use crate::formats::{FormatName, InferredObject, MessageId, ReaderSchema};
+use crate::formats::{Captured, Event, FormatName, InferredObject, MessageId, ReaderSchema};
 use crate::types::{Field, SqlType};
 
 /// The property with the number of sampled records at each end of a topic.
@@ -22,6 +25,8 @@ pub(crate) struct Sample {
     pub(crate) message: Option<MessageId>,
     /// The same for the last sampled key.
     pub(crate) key_message: Option<MessageId>,
+    /// The newest record that may be a change event.
+    pub(crate) event: Option<Arc<Event>>,
     objects: u64,
     values: u64,
     binary_values: u64,
@@ -36,6 +41,8 @@ pub(crate) struct Inferred {
     pub(crate) object: Option<InferredObject>,
     /// The schema of the values, if they have one.
     pub(crate) reader: Option<Arc<ReaderSchema>>,
+    /// Present if the values are the change events of a table.
+    pub(crate) captured: Option<Captured>,
     /// Columns that `*` omits.
     pub(crate) hidden: Vec<&'static str>,
     /// Why the values have no fields, unless they are plain text.
@@ -44,7 +51,19 @@ pub(crate) struct Inferred {
 
 impl Sample {
     pub(crate) fn bytes(&self) -> usize {
-        size_of::<Self>() + self.object.bytes()
+        size_of::<Self>() + self.object.bytes() + self.event.as_deref().map_or(0, Event::bytes)
+    }
+
+    /// Notes a record if it may be a change event, and returns whether it may.
+    pub(crate) fn add_event(&mut self, record: &Record<'_>) -> bool {
+        let Some(value) = record.value.filter(|value| Event::may_be(value, record.headers)) else { return false };
+        let Record { partition, offset, timestamp_ms, .. } = *record;
+        let (key, value) = (record.key.map(Bytes::copy_from_slice), Bytes::copy_from_slice(value));
+        let event = Event { partition, offset, timestamp_ms, key, value, headers: record.headers.to_vec() };
+        if self.event.as_ref().is_none_or(|known| event.is_after(known)) {
+            self.event = Some(Arc::new(event));
+        }
+        true
     }
 
     pub(crate) fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
@@ -69,7 +88,7 @@ impl Sample {
         let has = |fields: &[Field], name: &str| fields.iter().any(|field| field.name.eq_ignore_ascii_case(name));
         let (mut key, mut value) =
             (Vec::from_iter(source.schema.key().cloned()), Vec::from_iter(source.schema.value().cloned()));
-        let mut inferred = Inferred { object: None, reader, hidden: Vec::new(), note: None };
+        let mut inferred = Inferred { reader, ..Inferred::default() };
         if let Some(reader) = &inferred.reader {
             value = reader.with_times(&value);
         } else if source.topic.value.format.name() == FormatName::Kafka {

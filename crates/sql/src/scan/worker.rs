@@ -144,7 +144,7 @@ impl Worker {
     #[inline]
     pub(super) fn read_value(&mut self, record: &Record<'_>, row: &mut [Value]) -> Result<bool, Failure> {
         let value = self.decoder.value_of(record).ok_or(Failure::Absent("The value is null"))?;
-        let text = self.decoder.read_value(record, value, &mut self.columns)?;
+        let Some(text) = self.decoder.read_value(record, value, &mut self.columns)? else { return Ok(false) };
         if let Some(filter) = &self.filter
             && !accepts(filter, &self.columns).map_err(Failure::Filter)?
         {

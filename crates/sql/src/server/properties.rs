@@ -142,6 +142,7 @@ pub(super) const STATEMENTS: &[Row] = rows! {
     "ottla.sql.query.lag.wait.ms": Long = none, Low, "How long a pull query waits for each stage of the persistent queries that write its source, before it answers with a warning. At most one hour. If not set, it waits 5 seconds, or 15 for a new query.";
     "ottla.sql.query.open.windows.enabled": Boolean = "true", Low, "Whether a pull query that reads the state of an `EMIT FINAL` table also returns the windows that have not been emitted, as in ksqlDB.";
     "ottla.sql.query.skip.unreadable.records": Boolean = "false", Medium, "Whether a pull query, or a view that is created with it, skips the records that it cannot read instead of failing.";
+    "ottla.sql.query.captured.tables.enabled": Boolean = "true", Low, "Whether pull queries and new views read an undeclared topic of Debezium's change events as a table, instead of one row for each event.";
     "ottla.sql.query.sample.records": Long = "10000", Low, "The number of records at each end of a topic from which a pull query infers JSON columns, or -1 for all records.";
     "ksql.functions.collect_list.limit": Int = "1000000", Low, "The maximum number of elements that `COLLECT_LIST` returns.";
     "ksql.functions.collect_set.limit": Int = "1000000", Low, "The maximum number of elements that `COLLECT_SET` returns.";

@@ -126,7 +126,7 @@ fn allowed(name: &str) -> Result<Option<u64>, ()> {
         return Ok(None);
     }
     // A scan checks these values when it starts.
-    if [LAG_WAIT, MEMORY_MAX, SAMPLE_RECORDS, SKIP_UNREADABLE].contains(&name) {
+    if [crate::formats::CAPTURED_TABLES, LAG_WAIT, MEMORY_MAX, SAMPLE_RECORDS, SKIP_UNREADABLE].contains(&name) {
         return Ok(None);
     }
     // Configurations of internal topics, and what servers of a service tell each other.

@@ -128,21 +128,25 @@ impl Engine {
                         "The quoted name means the topic {topic}. To read {name}, write {name}."
                     )));
                 }
-                if self.is_compacted(&topic).await.ok_or_else(|| self.silent_cluster())? {
+                let found = Box::pin(self.infer_topic(&name, &topic, &settings)).await?;
+                if found.inferred.captured.is_some() {
+                    if !accepts_incomplete_tables(create) {
+                        Box::pin(self.check_complete(&found.stored)).await?;
+                    }
+                } else if self.is_compacted(&topic).await.ok_or_else(|| self.silent_cluster())? {
                     return Err(Fault::statement(format!(
                         "The topic {topic} is compacted, so its old records can disappear. Declare it with CREATE TABLE \
                          to read the latest record of each key, or with CREATE STREAM to read all."
                     )));
                 }
-                if checks_history {
+                if checks_history && found.stored.kind == SourceKind::Stream {
                     Box::pin(self.check_history(&topic)).await?;
                 }
-                let found = Box::pin(self.infer_topic(&name, &topic, &settings)).await?;
                 if let Some(note) = found.inferred.note {
                     return Err(Fault::statement(format!("Cannot infer the columns of the topic {topic}. {note}.")));
                 }
                 view.warnings.extend(warning);
-                inferred.insert(name, (found.input, TopicColumns::new(&found.stored, found.inferred.object)));
+                inferred.insert(name, (found.input, TopicColumns::new(&found.stored, found.inferred)));
             }
         }
         let (create, topics) = (create.clone(), topics.clone());

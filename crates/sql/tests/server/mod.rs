@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod captured;
 mod case;
 mod cases;
 mod cluster;

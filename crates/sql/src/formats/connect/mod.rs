@@ -2,7 +2,9 @@
 //!
 //! * [`Language`] has the schemas that ksqlDB registers for columns.
 //! * `write` and `read` translate between values of SQL and Connect's data.
+//! * `captured` reads Debezium's change events as the rows of a table.
 
+mod captured;
 mod defaults;
 mod language;
 mod read;
@@ -13,6 +15,7 @@ mod write;
 
 use std::sync::Arc;
 
+pub(crate) use captured::{CAPTURED_TABLES, Captured, Event, EventReader};
 use defaults::Defaults;
 pub(super) use language::Language;
 use ottla_connect_api::converters::projection::is_field_of;

@@ -14,7 +14,7 @@ const DEFAULT_PRECISION: u32 = 64;
 
 /// The names of the strings for the types of standard SQL. Connect's decimals have a fixed scale, and its timestamps
 /// only milliseconds.
-pub(super) const NUMERIC: &str = "ottla.Numeric";
+pub(super) const NUMERIC: &str = ottla_connect_api::capture::NUMERIC;
 pub(super) const LOCAL_TIMESTAMP: &str = "io.debezium.time.IsoTimestamp";
 pub(super) const ZONED_TIMESTAMP: &str = "io.debezium.time.ZonedTimestamp";
 

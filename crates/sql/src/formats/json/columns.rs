@@ -24,6 +24,13 @@ pub(crate) enum ReadError {
     Mismatch(String),
 }
 
+impl std::fmt::Display for ReadError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (Self::Invalid(cause) | Self::Registry(cause) | Self::RowTime(cause) | Self::Mismatch(cause)) = self;
+        f.write_str(cause)
+    }
+}
+
 #[derive(Debug)]
 enum Types {
     Declared(Fields),

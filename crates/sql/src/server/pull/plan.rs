@@ -200,6 +200,7 @@ impl Engine {
             let found = Box::pin(self.infer_from((&name, &topic), &snapshot, (&bounds, progress), &settings)).await?;
             found.inferred.object.iter().for_each(|object| object.add_spellings(&mut spellings));
             hints.extend(found.inferred.note.map(|note| format!(" {note}.")));
+            hints.extend(found.events_hint(&asked.query.text));
             let has_binary_key = found.input.source.schema.key().any(|key| key.sql_type == SqlType::Bytes);
             if has_binary_key && compares_key_with_text {
                 return Err(Fault::statement(format!("The key of {topic} cannot be compared with text.{BINARY_KEY}")));

@@ -19,6 +19,8 @@ use crate::server::rest::Item;
 /// A sampled record counts once more for each multiple of this size.
 const RECORD_BYTES: usize = 4_096;
 const FETCH_BYTES: i32 = 64 << 10;
+/// The last change event of a partition can be followed by a tombstone and by transaction markers.
+const TAIL_OFFSETS: i64 = 8;
 
 /// The number of sampled records, and an estimate of their final number.
 #[derive(Default)]
@@ -86,6 +88,16 @@ async fn ends_of_topic(
     });
     if !ranges.is_empty() {
         ends.sample = sample_ends(snapshot, &ranges, records, (ends.sample, &mut ends.unread), progress).await?;
+        if ends.sample.event.is_some() {
+            // Large records end a sample early, but only the newest change event has the current columns of its table.
+            let is_cut = |all: &&Cursor| ends.unread.get(&all.partition).is_some_and(|own| own.end == all.offsets.end);
+            let tail = |all: &Cursor| {
+                let offsets = all.offsets.start.max(all.offsets.end - TAIL_OFFSETS)..all.offsets.end;
+                Cursor { offsets, ..all.clone() }
+            };
+            let tails = Vec::from_iter(ranges.iter().filter(is_cut).map(tail));
+            ends.sample = sample_ends(snapshot, &tails, u64::MAX, (ends.sample, &mut Ranges::new()), progress).await?;
+        }
         ends.covered = snapshot.cursors.iter().map(|cursor| (cursor.partition, cursor.offsets.clone())).collect();
         cache.put(key, Arc::new(ends.clone()));
     }
@@ -153,6 +165,7 @@ async fn sample_ends(
 async fn observe(mut sample: Sample, batch: Vec<(Chunk, usize)>) -> Sample {
     let add = move || {
         for (chunk, count) in &batch {
+            (0..*count).rev().filter_map(|index| chunk.record(index)).find(|record| sample.add_event(record));
             for record in (0..*count).filter_map(|index| chunk.record(index)) {
                 sample.add(record.key, record.value);
                 let message = record.value.and_then(|value| MessageId::of(Side::Value, value, record.headers));

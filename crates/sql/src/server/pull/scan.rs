@@ -158,7 +158,11 @@ impl Engine {
             }
         };
         self.restrict(&mut snapshot, &source, &reading).await?;
-        let found = if inferred.is_some() { Box::pin(self.look_up(&source, &reading)).await } else { None };
+        // The schema of a change event can be in a header.
+        let is_captured = inferred.as_ref().is_some_and(|inferred| inferred.captured.is_some());
+        snapshot.with_headers |= is_captured;
+        let found =
+            if inferred.is_some() && !is_captured { Box::pin(self.look_up(&source, &reading)).await } else { None };
         let reader = inferred.as_ref().and_then(|inferred| inferred.reader.clone());
         let workers = if found.is_some() { 0 } else { worker_count(&snapshot) };
         let permit = self.registry_permit(source.topic.uses_registry()).await?;
@@ -209,7 +213,7 @@ impl Engine {
             let message = format!("The result may be out of date: the query that wrote {} was terminated", source.name);
             warnings.push(Diagnostic::warning("upstream_terminated", &source.name, message));
         }
-        if planned.inputs[*index].is_topic {
+        if planned.inputs[*index].is_topic && source.kind == SourceKind::Stream {
             warnings.extend(self.compaction_warning(&source.topic.name).await);
         }
     }

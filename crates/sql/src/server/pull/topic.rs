@@ -6,12 +6,14 @@ use std::time::Duration;
 use ottla_client::rights::{Actor, Operation};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::{task, time};
+use ottla_streams::runtime::work_memory;
 
-use super::positive;
 use super::sample::{Progress, sample};
 use super::snapshot::Snapshot;
+use super::{is_off, positive};
 use crate::ast::SourceKind;
 use crate::catalog::{Schema, Source};
+use crate::formats::{CAPTURED_TABLES, Captured, ReadError};
 use crate::parser::{spellings, topic_names};
 use crate::planner::Settings;
 use crate::relational::Input;
@@ -31,6 +33,23 @@ pub(in crate::server) struct InferredTopic {
     /// The same without the types to which only a scan converts the fields of a schema.
     pub(in crate::server) stored: Source,
     pub(in crate::server) inferred: Inferred,
+}
+
+impl InferredTopic {
+    /// What to add to the error of a query that may be meant for the events of a captured table.
+    pub(super) fn events_hint(&self, statement: &str) -> Option<String> {
+        self.inferred.captured.as_ref()?;
+        let names = spellings(statement);
+        let is_missing = |name: &str| names.contains_key(name) && self.stored.schema.find(name).is_none();
+        ["AFTER", "BEFORE", "KEY", "OP", "PAYLOAD", "SOURCE", "TS_MS", "VALUE"]
+            .into_iter()
+            .any(is_missing)
+            .then(|| format!(" {} is a captured table. {}", self.stored.topic.name, events_remedy()))
+    }
+}
+
+fn events_remedy() -> String {
+    format!("To read its change events, run SET '{CAPTURED_TABLES}'='false';")
 }
 
 fn sample_size(settings: &Settings) -> Result<u64, Fault> {
@@ -123,6 +142,17 @@ impl Engine {
         let infer = move || {
             let _permit = permit;
             let (mut source, reader) = engine.topic_source(&settings, &name, &topic, &sampled)?;
+            let event = sampled.event.as_deref().filter(|_| !is_off(&settings, CAPTURED_TABLES));
+            let infer = |event| Captured::infer(&mut source, event, reader.as_deref(), engine.schemas.as_ref());
+            let captured = work_memory::scope(|| event.map(infer).transpose()).map_err(|error| match error {
+                ReadError::Registry(cause) => Fault::server(cause),
+                cause => Fault::statement(format!("Cannot read {topic} as a table. {cause}. {}", events_remedy())),
+            })?;
+            if let Some(captured) = captured.flatten() {
+                let input = Input { source: Arc::new(source.clone()), is_topic: true, hidden: Vec::new() };
+                let inferred = Inferred { captured: Some(captured), ..Inferred::default() };
+                return Ok(InferredTopic { input, stored: source, inferred });
+            }
             let of_schema = reader.as_ref().map(|_| Vec::from_iter(source.schema.value().cloned()));
             let inferred = sampled.apply(&mut source, reader);
             source.kind = SourceKind::Stream;
