@@ -15,6 +15,7 @@ ROOT = Path(__file__).parents[2]
 # The directory of each application, and its heading.
 LANGUAGES = {"java": "Java with Spring", "python": "Python", "go": "Go", "node": "Node.js", "rust": "Rust"}
 RECIPES = {"logs": "use/application-logs.md", "flink": "use/flink.md"}
+LIVE_VIEW = "start/postgresql-to-view.md"
 BLOCK = re.compile(r"^(?:<!-- test file: (\S+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
@@ -26,7 +27,7 @@ class Block:
 
     @property
     def is_download(self) -> bool:
-        return self.language == "sh" and self.text.startswith("mvn ")
+        return self.language == "sh" and self.text.startswith(("mvn ", "python3 -m venv "))
 
     def save(self, directory: Path) -> None:
         path = directory / self.file
@@ -73,5 +74,5 @@ if __name__ == "__main__":
     for name in LANGUAGES:
         if name != "rust":
             build(name, Path(sys.argv[1]) / name)
-    for name, page in RECIPES.items():
+    for name, page in (RECIPES | {"live-view": LIVE_VIEW}).items():
         download(page, Path(sys.argv[1]) / name)

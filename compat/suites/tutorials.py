@@ -17,7 +17,7 @@ from pathlib import Path
 from launcher import Process, wait_until
 
 from .nodes import ENVIRONMENT, LOGS, OTTLA, require_isolation, run
-from .pages import APPLICATION, LANGUAGES, RECIPES, ROOT, blocks, commands
+from .pages import APPLICATION, LANGUAGES, LIVE_VIEW, RECIPES, ROOT, blocks, commands
 
 # The only command of these pages that runs until it is stopped.
 FLINK_JOB = "Job.java totals.sql"
@@ -91,16 +91,17 @@ def follow(page: str) -> None:
                 shell(script)
 
 
-def csv_to_postgresql() -> None:
+def with_postgresql(name: str, test: Callable[[], None]) -> None:
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
     # PostgreSQL refuses to run as root, which is the only user of the suite's namespace.
     user = ["unshare", "--map-user=65534", "--map-group=65534"]
-    data = Path("postgresql").absolute()
+    data = Path(f"{name}-postgresql").absolute()
     run(*user, f"{programs}/initdb", "-N", "-U", "postgres", "--auth-host=scram-sha-256", str(data))
     ENVIRONMENT.update(PGHOST="@tutorial", PGUSER="postgres")
-    with running("postgresql", data, *user, f"{programs}/postgres", "-D", ".", "-k", "@tutorial") as server:
+    flags = ["-D", ".", "-k", "@tutorial", "--wal_level=logical"]
+    with running(data.name, data, *user, f"{programs}/postgres", *flags) as server:
         server.wait_for_output("ready to accept connections")
-        follow("start/csv-to-postgresql.md")
+        test()
 
 
 def recipe(page: str, downloads: Path) -> None:
@@ -139,7 +140,12 @@ def main(applications: Path) -> int:
     path = f"{Path.cwd()}/bin:{ENVIRONMENT['PATH']}"
     ENVIRONMENT.clear()
     ENVIRONMENT.update(HOME=str(Path.cwd()), PATH=path)
-    results = [passes("quick-start", partial(run, str(ROOT / ".ci/quick-start"))), passes("csv", csv_to_postgresql)]
+    results = [passes("quick-start", partial(run, str(ROOT / ".ci/quick-start")))]
+    pipelines = {
+        "csv": partial(follow, "start/csv-to-postgresql.md"),
+        "live-view": partial(recipe, LIVE_VIEW, applications / "live-view"),
+    }
+    results += [passes(name, partial(with_postgresql, name, test)) for name, test in pipelines.items()]
     results += [passes(name, partial(first_application, name, applications / name)) for name in LANGUAGES]
     results += [passes(name, partial(recipe, page, applications / name)) for name, page in RECIPES.items()]
     print(f"test result: {'ok' if all(results) else 'FAILED'}. {sum(results)} passed; {results.count(False)} failed")

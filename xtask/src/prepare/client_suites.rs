@@ -75,8 +75,9 @@ pub(crate) fn rust_applications() -> Result<Installed> {
 /// Builds the applications with the commands of their pages. Only the one in Rust can change while the pages do not.
 pub(crate) fn build_applications(dir: &Path) -> Result<()> {
     let mut pages = String::new();
-    for page in ["docs/start/first-application.md", "docs/use/application-logs.md", "docs/use/flink.md"] {
-        pages.push_str(&std::fs::read_to_string(root().join(page))?);
+    for page in ["start/first-application.md", "start/postgresql-to-view.md", "use/application-logs.md", "use/flink.md"]
+    {
+        pages.push_str(&std::fs::read_to_string(root().join("docs").join(page))?);
     }
     let build = Cmd::new(interpreter(&root())?).args(["-B", "compat/suites/pages.py"]).args([dir]);
     once(dir, &pages, || build.env("GOTOOLCHAIN", "local").run())?;
