@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use ottla_connect_api::config::Config;
+use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::{Data, Decimal, Field, Logical, Schema, Type, Value};
 
 use super::{converter, data, now, read, written};
@@ -235,6 +237,32 @@ fn json_with_a_schema_is_read_as_kafka_does() {
     ] {
         assert!(read(&*json, text).is_err(), "{text}");
     }
+}
+
+#[test]
+fn only_a_change_event_without_a_schema_has_a_header_by_which_its_row_can_be_read() {
+    let field = |name: &str, schema: &Schema| Field { name: name.to_owned(), schema: Arc::new(schema.clone()) };
+    let (plain, string) = (record(), Schema::new(Type::String));
+    let (row, source) =
+        (Schema::clone(plain.schema.as_ref().unwrap()), Type::Struct(vec![field("connector", &string)]));
+    let fields = vec![
+        field("before", &row.clone().optional()),
+        field("after", &row),
+        field("source", &Schema::new(source).optional()),
+        field("op", &string),
+    ];
+    let values = vec![Value::Null, plain.value.clone(), Value::Null, text("c")];
+    let event = data(Schema::new(Type::Struct(fields)), Value::Struct(values));
+    let properties = [("schemas.enable", "false"), ("row.schema.header", "true")];
+    let (writer, reader) = (converter("Json", &properties), JsonConverter::new(&Config::default()).unwrap());
+    let (header, bytes) = (writer.schema_header(&event).unwrap().unwrap(), writer.bytes_now(&event).unwrap().unwrap());
+    let read = reader.read_described(header.as_bytes(), bytes.as_deref().unwrap()).unwrap();
+    assert_eq!(read.value, Value::Struct(vec![plain.value.clone(), text("c")]));
+    assert_eq!(writer.schema_header(&plain).unwrap(), None);
+    for one in properties {
+        assert_eq!(converter("Json", &[one]).schema_header(&event).unwrap(), None);
+    }
+    assert_eq!(converter("Json", &properties[..1]).bytes_now(&event).unwrap().unwrap(), bytes);
 }
 
 #[test]
