@@ -1,6 +1,7 @@
 //! [`Key`]: the key of a change event, which is all that a tombstone has.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use indexmap::IndexMap;
 use ottla_connect_api::capture::field;
@@ -14,7 +15,7 @@ use crate::value::Value;
 
 pub(super) enum Key<'k> {
     /// A struct with its schema.
-    Described(std::sync::Arc<Schema>, Vec<ConnectValue>),
+    Described(Arc<Schema>, Vec<ConnectValue>),
     /// The members of JSON without a schema.
     Json(serde_json::Map<String, Json>),
     /// What `StringConverter` writes between `Struct{` and `}`, such as `id=1,code=x`. Nothing is escaped.

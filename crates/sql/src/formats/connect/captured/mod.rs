@@ -7,6 +7,7 @@ mod key;
 mod reader;
 mod values;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -131,12 +132,14 @@ fn lacks_logical_types(event: &ConnectSchema) -> bool {
 }
 
 fn columns(row: &ConnectSchema) -> Result<Vec<Field>, ReadError> {
-    let (all, mut names) = (Vec::from_iter(row.fields().iter().map(values::column)), std::collections::BTreeSet::new());
-    match all.iter().find(|column| is_system_column(&column.name) || !names.insert(&column.name)) {
-        None => Ok(all.clone()),
-        Some(Field { name, .. }) => Err(invalid(format!(
-            "The name of the column {name} is reserved, or differs from another only by case. Rename it, or add it to \
-             column.exclude.list"
-        ))),
+    let (all, mut names) = (Vec::from_iter(row.fields().iter().map(values::column)), BTreeSet::new());
+    for Field { name, .. } in &all {
+        if is_system_column(name) || !names.insert(name) {
+            return Err(invalid(format!(
+                "The name of the column {name} is reserved, or differs from another only by case. Rename it, or add \
+                 it to column.exclude.list"
+            )));
+        }
     }
+    Ok(all)
 }
