@@ -54,7 +54,7 @@ impl Planner<'_> {
     }
 
     pub(super) fn drop_index(&self, name: &str, if_exists: bool) -> Result<Plan, StatementError> {
-        let (indexes, missing) = (self.catalog.indexes(), format!("The index {} does not exist.", quoted(name)));
+        let (indexes, missing) = (self.catalog.indexes(), format!("No index has the name {}.", quoted(name)));
         match meant(name, indexes.keys()) {
             Some(name) => Ok(Plan::change(Change::DropIndex(Arc::clone(&indexes[name])))),
             None if if_exists => Ok(Plan::message(missing)),

@@ -271,7 +271,7 @@ impl ViewTask {
                 }
                 Err(ReadError::RowTime(cause) | ReadError::Invalid(cause)) if !view.skips_unreadable => {
                     let remedy = format!(
-                        "To skip such records, drop the view, run SET '{SKIP_UNREADABLE}'='true'; and create it again"
+                        "To skip such records, run SET '{SKIP_UNREADABLE}'='true'; and CREATE OR REPLACE MATERIALIZED VIEW"
                     );
                     let cause = located(&cause, &input.topic, self.position);
                     return Err(DataError::needs_operator(format!("{cause}. {remedy}")).into());

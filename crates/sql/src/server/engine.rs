@@ -388,7 +388,9 @@ impl Engine {
         }
         match (&statement, &status.query) {
             (Statement::CreateIndex(create), _) => warning = Box::pin(self.await_index(&create.name)).await,
-            (Statement::CreateView(_), Some(query)) => warning = self.await_replacement(query).await.or(warning),
+            (Statement::CreateView(create), Some(query)) if create.or_replace => {
+                warning = self.await_replacement(query).await?.or(warning)
+            }
             _ => {}
         }
         Ok((id, status, view.into_iter().flat_map(|view| view.warnings).chain(warning).collect()))

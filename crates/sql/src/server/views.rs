@@ -376,7 +376,7 @@ impl Engine {
                      to {} s, which exceeds delete.retention.ms",
                     delay.as_secs()
                 );
-                warnings.push(found.with_message(message).with_remedy("Drop the view, and create it again"));
+                warnings.push(found.with_message(message).with_remedy("Run CREATE OR REPLACE MATERIALIZED VIEW"));
             }
         }
         Some(warnings)

@@ -82,9 +82,9 @@ fn lookups_use_indexes_and_see_earlier_writes() {
                 ("CREATE INDEX ON t (item, item)", "twice"),
                 ("CREATE UNIQUE INDEX ON t (item)", "UNIQUE is not supported"),
                 ("CREATE INDEX ON t (item) WHERE item > 1", "only a list of columns"),
-                ("DROP INDEX t_total_idx; DROP INDEX t_total_idx", "does not exist"),
+                ("DROP INDEX t_total_idx; DROP INDEX t_total_idx", "No index"),
                 (&format!("{many} CREATE INDEX ON t (item)"), "at most 100 indexes"),
-                ("DROP MATERIALIZED VIEW t; DROP INDEX i0", "does not exist"),
+                ("DROP MATERIALIZED VIEW t; DROP INDEX i0", "No index"),
             ],
         )
         .await;
@@ -157,6 +157,13 @@ fn a_replacement_keeps_its_dependents_and_writes_only_the_difference() {
             ],
         )
         .await;
+        let proto = |columns| {
+            format!(
+                "CREATE OR REPLACE MATERIALIZED VIEW b WITH (VALUE_FORMAT='PROTOBUF') AS SELECT {columns} FROM orders"
+            )
+        };
+        check_refusals(&sql, &[(&format!("{}; {}", proto("item, amount"), proto("amount, item")), "by position")])
+            .await;
         let first = (0..2).map(|number| (ottla_client::TopicPartition::new("orders", number), -1));
         cluster.admin().await.delete_records(&first.collect()).await.unwrap();
         check_refusals(&sql, &[(&replace(by_shop), "cannot read the whole history")]).await;

@@ -22,7 +22,7 @@ const SYSTEM_ERROR: &str = "58000";
 pub(super) const CHANGED_COLUMNS: &str = "cached plan must not change result type";
 
 /// The engine's errors have no codes. These phrases refine the class of an error to the codes that programs test for.
-const PHRASES: [(&str, &str); 18] = [
+const PHRASES: [(&str, &str); 20] = [
     ("query was canceled", CANCELED),
     ("needs more memory", "53200"),
     ("is not a valid DATE", "22007"),
@@ -32,6 +32,8 @@ const PHRASES: [(&str, &str); 18] = [
     ("by zero", "22012"),
     ("overflow", "22003"),
     ("out of range", "22003"),
+    ("No index has the name", "42704"),
+    ("other objects depend on it", "2BP01"),
     ("` does not exist", "42703"),
     ("' is not defined", "42883"),
     ("does not exist.", "42P01"),

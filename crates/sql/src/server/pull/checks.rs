@@ -10,6 +10,8 @@ use ottla_env::time::Instant;
 use super::stores::DELETED_ROWS;
 use crate::server::engine::Engine;
 
+pub(super) const DEFAULT_TOMBSTONE_RETENTION: Duration = Duration::from_hours(24);
+
 impl Engine {
     /// The configuration of a topic, which is empty if the server may not read it.
     async fn topic_config(&self, topic: &str) -> Result<Vec<ConfigEntry>, Error> {
@@ -41,23 +43,24 @@ impl Engine {
         )
     }
 
-    /// Warns if compaction may have removed the tombstone of a row that a scan of this duration had already read.
-    pub(in crate::server) async fn tombstone_warning(&self, topic: &str, elapsed: Duration) -> Option<Diagnostic> {
-        const DEFAULT_RETENTION_MS: u128 = 86_400_000;
-        let Ok(entries) = self.topic_config(topic).await else {
-            let message = "The result may contain deleted rows: the brokers did not report delete.retention.ms in time";
-            return Some(Diagnostic::warning(DELETED_ROWS, topic, message));
-        };
+    /// How long a topic keeps its tombstones; forever unless it is compacted. `None` if the brokers do not respond.
+    pub(super) async fn tombstone_retention(&self, topic: &str) -> Option<Duration> {
+        let entries = self.topic_config(topic).await.ok()?;
         let value =
             |name: &str| entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
-        let retention_ms = value("delete.retention.ms").and_then(|ms| ms.parse().ok()).unwrap_or(DEFAULT_RETENTION_MS);
-        (elapsed.as_millis() >= retention_ms && value("cleanup.policy").is_none_or(|policy| policy.contains("compact")))
-            .then(|| {
-                let message = format!(
-                    "The result may contain deleted rows: the scan outlasted delete.retention.ms={retention_ms}"
-                );
-                Diagnostic::warning(DELETED_ROWS, topic, message)
-            })
+        let retention = value("delete.retention.ms").and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
+        let is_compacted = value("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
+        Some(if is_compacted { retention.unwrap_or(DEFAULT_TOMBSTONE_RETENTION) } else { Duration::MAX })
+    }
+
+    /// Warns if compaction may have removed the tombstone of a row that a scan of this duration had already read.
+    pub(in crate::server) async fn tombstone_warning(&self, topic: &str, elapsed: Duration) -> Option<Diagnostic> {
+        let cause = match self.tombstone_retention(topic).await {
+            None => "the brokers did not report delete.retention.ms in time".to_owned(),
+            Some(retention) if elapsed < retention => return None,
+            Some(retention) => format!("the scan outlasted delete.retention.ms={}", retention.as_millis()),
+        };
+        Some(Diagnostic::warning(DELETED_ROWS, topic, format!("The result may contain deleted rows: {cause}")))
     }
 
     /// Warns if a query reads all records of a topic that is compacted.

@@ -55,23 +55,26 @@ pub(super) fn keys(filter: &Expression, schema: &Schema, functions: &Registry) -
     limit::of_row(|| named_keys(filter, &Vec::from_iter(schema.key()), false, functions))
 }
 
-/// The values of some columns that a condition allows, for an index in which numbers have no scale.
+/// The values of some columns that a condition allows, for an index in which equal numbers have equal bytes.
 pub(super) fn indexed_values(filter: &Expression, columns: &[&Field], functions: &Registry) -> Option<Vec<Key>> {
     limit::of_row(|| named_keys(filter, columns, true, functions))
 }
 
-fn named_keys(filter: &Expression, columns: &[&Field], ignores_scale: bool, functions: &Registry) -> Option<Vec<Key>> {
+fn named_keys(filter: &Expression, columns: &[&Field], is_canonical: bool, functions: &Registry) -> Option<Vec<Key>> {
     let value = |expression: &Expression, column: &Field| {
         let (functions, to) = (functions.with_rules(Rules::Standard), &column.sql_type);
         // A comparison that converts the key instead of the constant can match several keys.
         let is_exact = match compile(expression, &Nothing, functions).ok()?.sql_type()? {
             SqlType::Double => *to == SqlType::Double,
-            own => own == to || *to != SqlType::String && (ignores_scale || *to != SqlType::Numeric),
+            own => own == to || *to != SqlType::String && (is_canonical || *to != SqlType::Numeric),
         };
         let cast = Expression::Cast(Box::new(expression.clone()), to.clone());
         let value = constant(&cast, functions)?;
-        (is_exact && !value.is_null() && value != Value::Double(0.0) && !planner::is_volatile(expression))
-            .then_some(value)
+        (is_exact
+            && !value.is_null()
+            && (is_canonical || value != Value::Double(0.0))
+            && !planner::is_volatile(expression))
+        .then_some(value)
     };
     let mut conditions = vec![filter];
     let mut found = vec![None; columns.len()];
@@ -90,10 +93,10 @@ fn named_keys(filter: &Expression, columns: &[&Field], ignores_scale: bool, func
                 }
             }
             Expression::Binary { operator: Operator::Or, left, right } => {
-                if let Some((left, right)) = named_keys(left, columns, ignores_scale, functions).zip(named_keys(
+                if let Some((left, right)) = named_keys(left, columns, is_canonical, functions).zip(named_keys(
                     right,
                     columns,
-                    ignores_scale,
+                    is_canonical,
                     functions,
                 )) {
                     return Some(BTreeSet::from_iter(left.into_iter().chain(right)).into_iter().collect());

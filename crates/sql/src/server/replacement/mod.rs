@@ -156,17 +156,18 @@ impl Engine {
     }
 
     /// Waits for the replacement with this query, so that the next statement sees the new result of a small view.
-    pub(super) async fn await_replacement(&self, id: &str) -> Option<Diagnostic> {
+    pub(super) async fn await_replacement(&self, id: &str) -> Result<Option<Diagnostic>, Fault> {
         let began = Instant::now();
         let has_failed = || self.queries.get(id).is_some_and(|running| running.status() == "ERROR");
-        while self.journal.state().queries.get(id)?.is_staged() {
+        let canceled = || Fault::server(format!("The replacement was canceled, because its query {id} has ended"));
+        while self.journal.state().queries.get(id).ok_or_else(canceled)?.is_staged() {
             if began.elapsed() >= STATEMENT_TIMEOUT || has_failed() {
                 let message = format!("The view keeps its previous result until {id} has caught up");
                 let remedy = format!("SHOW QUERIES shows its progress and errors, and TERMINATE {id}; cancels it");
-                return Some(Diagnostic::warning(VIEW_CATCHING_UP, id, message).with_remedy(remedy));
+                return Ok(Some(Diagnostic::warning(VIEW_CATCHING_UP, id, message).with_remedy(remedy)));
             }
             time::sleep(POLL_INTERVAL).await;
         }
-        None
+        Ok(None)
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::schema::quoted;
 use crate::catalog::{Change, Source, StatementError};
+use crate::formats::FormatName;
 use crate::planner::{Plan, QueryPlan, Topics};
 use crate::server::metastore::{Metastore, PersistentQuery};
 use crate::types::Field;
@@ -163,6 +164,11 @@ impl Metastore {
             return refuse(format!("The replacement of {name} would read its own rows."));
         }
         let columns = Columns::new(old, new);
+        if old.topic.value.format.name() == FormatName::Protobuf && !columns.new.starts_with(&columns.old) {
+            return refuse(format!(
+                "The replacement of {name} can only append columns, which Protobuf numbers by position."
+            ));
+        }
         // The topic keeps superseded records, which readers would decode with the new type.
         let is_retyped =
             |old: &&Field| columns.new.iter().any(|new| new.name.eq_ignore_ascii_case(&old.name) && new != old);

@@ -18,13 +18,16 @@ use crate::relational::Reading;
 use crate::scan::{Outcome, ReaderSettings, Record, SourceReader};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
+use crate::server::pull::checks::DEFAULT_TOMBSTONE_RETENTION;
 use crate::server::pull::snapshot::Snapshot;
 use crate::server::replacement::Replacement;
 
 /// Transaction markers advance the position without ending a poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often the end offsets are looked up, to find out for how long the index has been behind.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A shorter delay cannot have hidden a tombstone, because the log cleaner needs two passes to remove one.
+const MIN_TOMBSTONE_RETENTION: Duration = Duration::from_secs(15);
 /// The size of the updates that wait for the end of their transactions.
 const MAX_PENDING_BYTES: usize = 4 << 20;
 /// The pause after a failure doubles up to the maximum, because each attempt reads the whole view.
@@ -42,6 +45,9 @@ struct Follower<'f> {
     /// of a transaction.
     ends: Option<Offsets>,
     position: Position,
+    /// The index has all records that were committed at this time.
+    complete: Instant,
+    tombstone_retention: Duration,
 }
 
 type Offsets = BTreeMap<i32, i64>;
@@ -92,7 +98,16 @@ impl Engine {
             pending: Vec::new(),
         });
         let (consumer, position) = (self.view_consumer()?, Position { build, ..Position::default() });
-        let mut follower = Follower { engine: self, index, consumer, updater, ends: None, position };
+        let mut follower = Follower {
+            engine: self,
+            index,
+            consumer,
+            updater,
+            ends: None,
+            position,
+            complete: Instant::now(),
+            tombstone_retention: DEFAULT_TOMBSTONE_RETENTION,
+        };
         let query = self.journal.state().queries.get(&index.query).cloned();
         let mut starts = Vec::new();
         if let Some(topic) = query.filter(|query| query.is_staged()).map(|query| query.staging_topic()) {
@@ -130,8 +145,7 @@ impl Follower<'_> {
 
     /// Applies the records of the assigned topic until `end` returns something.
     async fn follow<T>(&mut self, topic: &str, end: impl Fn() -> Option<T>) -> Result<T, BoxError> {
-        // The index has all records that were committed at `complete`, and will have those of the target.
-        let (mut complete, mut checked, mut target) = (Instant::now(), Instant::now(), None::<Snapshot>);
+        let (mut checked, mut target) = (self.complete, None::<Snapshot>);
         let mut timeout = Duration::ZERO;
         loop {
             if let Some(end) = end() {
@@ -139,12 +153,7 @@ impl Follower<'_> {
             }
             timeout = if self.poll(timeout).await? { Duration::ZERO } else { POLL_TIMEOUT };
             if target.take_if(|target| self.position.covers(target)).is_some() {
-                if complete.elapsed() > 5 * CHECK_INTERVAL
-                    && self.engine.tombstone_warning(topic, complete.elapsed()).await.is_some()
-                {
-                    return Err("it was behind its view for longer than delete.retention.ms".into());
-                }
-                complete = checked;
+                self.complete = checked;
             }
             if target.is_none() && checked.elapsed() >= CHECK_INTERVAL {
                 // Unavailable brokers are no reason to build the index again.
@@ -152,6 +161,8 @@ impl Follower<'_> {
                 if target.as_ref().is_some_and(|target| !self.position.is_in(target)) {
                     return Err("its topic was recreated".into());
                 }
+                self.tombstone_retention =
+                    self.engine.tombstone_retention(topic).await.unwrap_or(self.tombstone_retention);
             }
         }
     }
@@ -160,6 +171,9 @@ impl Follower<'_> {
     async fn poll(&mut self, timeout: Duration) -> Result<bool, BoxError> {
         self.engine.queries.state.temporary.check_room()?;
         let records = self.consumer.poll(timeout).await?;
+        if self.complete.elapsed() > self.tombstone_retention.max(MIN_TOMBSTONE_RETENTION) {
+            return Err("it was behind its view for longer than delete.retention.ms".into());
+        }
         let (has_records, mut read, mut stable) = (!records.is_empty(), Offsets::new(), Offsets::new());
         for own in self.consumer.assignment() {
             let Some(position) = self.consumer.position(&own) else { continue };
