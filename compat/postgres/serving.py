@@ -75,8 +75,8 @@ class Service:
         """Inserts, updates and deletes rows in both systems."""
         choose, lines = self.random.choice, []
         for key in (self.random.randrange(60) for _ in range(count)):
-            row = {"shop": choose(SHOPS), "item": choose([0, 1, 2, None]), "price": choose(PRICES)}
-            row["sold"] = choose(TIMES)
+            choices: dict[str, list[Any]] = {"shop": SHOPS, "item": [0, 1, 2, None], "price": PRICES, "sold": TIMES}
+            row = {column: choose(values) for column, values in choices.items()}
             self.judge.execute("DELETE FROM sales WHERE id = %s", [key])
             if is_kept := self.random.random() < 0.8:
                 self.judge.execute("INSERT INTO sales VALUES (%s, %s, %s, %s, %s)", [key, *row.values()])

@@ -58,6 +58,9 @@ struct ViewSource {
     topic: String,
     /// Whether its records are the versions of a table's rows.
     is_table: bool,
+    /// Whether it is a captured table. Only the events that precede the view can be skipped, for a snapshot replaces
+    /// them.
+    is_captured: bool,
     settings: ReaderSettings,
     /// Where each field that the plan reads is among those of the reader, followed by [`VERSION_FIELDS`].
     fields: Vec<usize>,
@@ -150,7 +153,13 @@ impl View {
             let inferred = input.topic.as_mut().map(super::TopicColumns::take_inferred);
             let settings = ReaderSettings::new(definition.plan.typed(source), reading, inferred, environment)?;
             let (topic, is_table) = (source.topic.name.clone(), source.kind == SourceKind::Table);
-            inputs.push(ViewSource { topic, is_table, settings, fields: all.iter().map(position).collect() });
+            inputs.push(ViewSource {
+                topic,
+                is_table,
+                is_captured: is_table && input.topic.is_some(),
+                settings,
+                fields: all.iter().map(position).collect(),
+            });
         }
         let (format, wrapping) = (output.value.format.clone(), output.value.wrapping);
         let layout = Layout { part: Part::Value, format, wrapping, columns: definition.plan.fields() };
@@ -269,7 +278,9 @@ impl ViewTask {
                 Err(ReadError::RowTime(cause)) if view.fails_on_row_time => {
                     return Err(DataError::needs_operator(cause).into());
                 }
-                Err(ReadError::RowTime(cause) | ReadError::Invalid(cause)) if !view.skips_unreadable => {
+                Err(ReadError::RowTime(cause) | ReadError::Invalid(cause))
+                    if !view.skips_unreadable || input.is_captured && offset >= self.history_end =>
+                {
                     let remedy = format!(
                         "To skip such records, run SET '{SKIP_UNREADABLE}'='true'; and CREATE OR REPLACE MATERIALIZED VIEW"
                     );

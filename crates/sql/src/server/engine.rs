@@ -53,8 +53,6 @@ const TOPIC_PAUSE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(3600);
 /// Time until a query that could not start is started again.
 const RETRY_PAUSE: Duration = Duration::from_secs(15);
-/// Time until a replaced query is checked again for scans of its view.
-const SCAN_PAUSE: Duration = Duration::from_millis(100);
 /// How long `INSERT INTO … VALUES` relies on the internal topics that the server has found.
 const INTERNAL_TOPICS_AGE: Duration = Duration::from_secs(60);
 
@@ -226,14 +224,12 @@ impl Engine {
                 // A statement may have read the topic after the refresh above had failed.
                 self.is_ready.store(true, Ordering::Relaxed);
                 let all_run = self.queries.follow(&state, &self.admin).await;
-                pause = match all_run {
-                    _ if self.queries.has_replaced(&state) => SCAN_PAUSE,
-                    true => IDLE,
-                    false => RETRY_PAUSE,
-                };
+                pause = if all_run { IDLE } else { RETRY_PAUSE };
             }
-            if let Ok(None) = time::timeout(pause, journal.changed()).await {
-                return;
+            tokio::select! {
+                biased;
+                changed = time::timeout(pause, journal.changed()) => if let Ok(None) = changed { return },
+                () = self.queries.scans_ended(&state) => {}
             }
         }
     }

@@ -29,7 +29,7 @@ use super::log::ServerLog;
 use super::metastore::{Metastore, PersistentQuery};
 use super::new_topic::{NO_LIMIT, TIMESTAMP_LIMIT};
 use super::policy;
-use super::replacement::create_staging_topic;
+use super::replacement::{check_current, create_staging_topic};
 use super::running::Running;
 use super::schemas::Prefetch;
 use super::starts::Starts;
@@ -46,6 +46,7 @@ use crate::topology::{AggregateError, Environment, build, report_volatile_groups
 
 /// Time for a query to commit when it ends.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(30);
+const SCAN_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs the persistent queries of the metastore.
 pub(crate) struct Queries {
@@ -162,9 +163,22 @@ impl Queries {
         self.disk_guard.watch(&self.running, admin).await;
     }
 
-    /// Whether a replaced query still runs, so that [`Self::follow`] must be called again soon.
-    pub(super) fn has_replaced(&self, metastore: &Metastore) -> bool {
-        self.running.lock().keys().any(|id| !metastore.queries.contains_key(id))
+    /// Completes when a replaced query no longer waits for the scans of its view, so that [`Self::follow`] can end it.
+    pub(super) async fn scans_ended(&self, metastore: &Metastore) {
+        let waits = || {
+            let all = self.running.lock();
+            all.iter()
+                .filter(|(id, _)| metastore.is_being_replaced(id))
+                .map(|(_, running)| running.waits_for_scans())
+                .min()
+        };
+        while let Some(all_wait) = waits() {
+            time::sleep(SCAN_PAUSE).await;
+            if !all_wait {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// The states of all queries, in words of `SHOW QUERIES`.
@@ -437,8 +451,7 @@ impl Queries {
             handlers = handlers.on_production_exception(|_, _| ProductionExceptionResponse::Fail);
             if !self.is_headless {
                 let (journal, query) = (self.journal.clone(), Arc::clone(query));
-                handlers =
-                    handlers.after_join(move || super::views::check_current(journal.clone(), Arc::clone(&query)));
+                handlers = handlers.after_join(move || check_current(journal.clone(), Arc::clone(&query)));
             }
         }
         if let Some(registry) = registry.clone() {

@@ -11,12 +11,11 @@ use ottla_client::{ErrorCode, TopicPartition};
 use ottla_env::diagnostic::{Diagnostic, Severity};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
-use ottla_journal::Journal;
 use ottla_streams::RecordCounts;
 
 use super::engine::{Engine, Session};
 use super::fault::Fault;
-use super::metastore::{Metastore, PersistentQuery};
+use super::metastore::PersistentQuery;
 use super::pull::Asked;
 use super::view_settings::view_session;
 use super::warnings::count_warnings;
@@ -39,20 +38,6 @@ const MIN_DELAY: Duration = Duration::from_secs(1);
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The offsets that a partition can be behind although it has no unprocessed record: transaction markers.
 const MARKER_OFFSETS: i64 = 4;
-
-/// How long a server that has joined the group of a view waits for the command topic.
-const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Fails if a query has been stopped. A server that was cut off from the brokers must not write the rows of a replaced
-/// view. An unavailable command topic does not stop the view.
-pub(super) async fn check_current(journal: Journal<Metastore>, query: Arc<PersistentQuery>) -> Result<(), String> {
-    let _ = time::timeout(JOURNAL_TIMEOUT, journal.refresh()).await;
-    let is_same = |now: &Arc<PersistentQuery>| !now.is_switching() && now.is_staged() == query.is_staged();
-    match journal.state().queries.get(&query.plan.id).is_some_and(is_same) {
-        true => Ok(()),
-        false => Err("the view was replaced or dropped".to_owned()),
-    }
-}
 
 /// A new view that has been planned.
 pub(super) struct NewView {

@@ -175,7 +175,12 @@ impl Pipeline {
         }
         let mut encoded = Vec::with_capacity(headers.len());
         for (name, data) in &headers {
-            encoded.push((name.clone(), self.header.to_bytes(topic, data).await?));
+            let bytes = match &data.value {
+                // Its readers do not know the header converter.
+                Value::String(text) if name == SCHEMA_HEADER => Some(text.clone().into_bytes()),
+                _ => self.header.to_bytes(topic, data).await?,
+            };
+            encoded.push((name.clone(), bytes));
         }
         let encoded = EncodedHeaders::from(encoded);
         self.last_headers.keep(topic, headers, &encoded);

@@ -181,18 +181,20 @@ impl Layout {
     }
 
     /// Gives the fields that SQL has named without quotes, and so in upper case, the lower case of PostgreSQL.
-    pub(super) fn fold_names(&mut self, record: &SinkRecord) {
+    /// It changes nothing if the table has one of them in upper case.
+    pub(super) fn fold_names(&mut self, record: &SinkRecord, has_column: impl Fn(&str) -> bool) {
         let taken: Vec<String> = self.keys.iter().chain(&self.others).map(|target| target.name.clone()).collect();
-        for target in self.keys.iter_mut().chain(&mut self.others) {
-            let part = match target.place {
-                Place::KeyField(_) => &record.record.key,
-                Place::ValueField(_) => &record.record.value,
-                _ => continue,
+        let folds = |target: &&mut Target| {
+            let is_of_sql = match target.place {
+                Place::KeyField(_) => has_sql_schema(&record.record.key),
+                Place::ValueField(_) => has_sql_schema(&record.record.value),
+                _ => false,
             };
-            let folded = target.name.to_lowercase();
-            if has_sql_schema(part) && !target.name.contains(char::is_lowercase) && !taken.contains(&folded) {
-                target.name = folded;
-            }
+            is_of_sql && !target.name.contains(char::is_lowercase) && !taken.contains(&target.name.to_lowercase())
+        };
+        let folded = Vec::from_iter(self.keys.iter_mut().chain(&mut self.others).filter(folds));
+        if !folded.iter().any(|target| has_column(&target.name)) {
+            folded.into_iter().for_each(|target| target.name = target.name.to_lowercase());
         }
     }
 

@@ -471,9 +471,7 @@ impl JdbcSinkTask {
         let sql = Sql { dialect: database.dialect(), quotes };
         if sql.dialect == Dialect::Postgres && self.settings.folds_names && layout::is_of_sql(record) {
             let columns = &self.tables.current(database, sql, &table).await?.definition.columns;
-            if !columns.iter().any(|column| column.name.contains(char::is_uppercase)) {
-                layout.fold_names(record);
-            }
+            layout.fold_names(record, |name| columns.iter().any(|column| column.name == name));
         }
         let table = match is_tombstone {
             true => self.tables.current(database, sql, &table).await?,

@@ -33,7 +33,7 @@ const THREAD_PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_millis(500);
 /// After this time without a successful heartbeat, the tasks of this server may be running on another one.
-const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
+pub(super) const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
 /// The codes of the warnings about a server's stores.
 pub(super) const DISCONNECTED: &str = "server_disconnected";
 pub(super) const DELETED_ROWS: &str = "deleted_rows";

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use ottla_env::diagnostic::{Diagnostic, Severity};
 use ottla_env::time::{self, Instant};
+use ottla_streams::runtime::State;
 
 use super::Asked;
 use super::lag::Consistency;
 use super::snapshot::Snapshot;
+use super::stores::MAX_UNCONFIRMED;
 use crate::catalog::Source;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
@@ -31,7 +33,13 @@ pub(super) struct ViewGuard {
 impl ViewGuard {
     /// Fails if the topic may have received rows of a replacement, which waits only while the old query runs here.
     pub(super) fn check(&self, engine: &Engine) -> Result<(), Fault> {
-        let is_in_group = |running: Arc<Running>| running.is_live() && running.status() != "ERROR";
+        let is_in_group = |running: Arc<Running>| {
+            running.status() != "ERROR"
+                && running.streams.as_ref().is_ok_and(|streams| {
+                    matches!(streams.state(), State::Running | State::Rebalancing)
+                        && streams.unconfirmed_for() <= MAX_UNCONFIRMED
+                })
+        };
         if self.running.upgrade().is_some_and(is_in_group) { Ok(()) } else { engine.check_unchanged(&self.view) }
     }
 }

@@ -79,7 +79,11 @@ impl Comparison {
         for entry in self.store.range(Bound::Excluded(&from), &[NEW]).take(TRANSACTION_RECORDS) {
             self.position = entry?.0;
             if self.store.get(&tagged(NEW, &self.position[1..]))?.is_none() {
+                self.bytes += self.position.len();
                 self.found.push((self.position.slice(1..), None));
+            }
+            if self.is_full() {
+                break;
             }
         }
         Ok(self.position != from)

@@ -9,13 +9,12 @@
 
 mod difference;
 mod rules;
+mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::Admin;
-use ottla_client::admin::{ConfigResource, NewTopic};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
@@ -26,10 +25,10 @@ use super::discovery;
 use super::engine::Engine;
 use super::fault::Fault;
 use super::metastore::{Metastore, PersistentQuery};
-use super::new_topic::TIMESTAMP_LIMIT;
 use super::reports::VIEW_CATCHING_UP;
 use crate::catalog::schema::quoted;
 pub(super) use rules::{Replacement, Step};
+pub(super) use start::{check_current, create_staging_topic};
 
 /// How long the statement waits for the switch.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -39,36 +38,6 @@ const MIN_RETRY_PAUSE: Duration = Duration::from_secs(2);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// How long the staging topic remains for the scans that have begun during the switch.
 const STAGING_RETENTION: Duration = Duration::from_secs(60);
-/// The configuration that the staging topic shares with the topic of the view.
-const SHARED_CONFIGS: [&str; 3] = ["max.message.bytes", "segment.bytes", TIMESTAMP_LIMIT];
-
-/// Creates the staging topic of a query, unless the query has written rows to an earlier one.
-pub(super) async fn create_staging_topic(admin: &Admin, query: &PersistentQuery) -> Result<(), BoxError> {
-    let view = query.plan.materialized_view()?.ok_or("the query has no view")?;
-    let (name, own) = (query.staging_topic(), view.topic.name.clone());
-    let found = admin.describe_topics(&[name.clone(), own.clone()]).await?;
-    let replicas =
-        |name: &str| Some(found.iter().find(|topic| *topic.name == *name)?.partitions.first()?.replicas.len());
-    if replicas(&name).is_some() {
-        return Ok(());
-    }
-    if !admin.group_offsets(&query.application()).await?.is_empty() {
-        return Err(format!("the topic {name} was deleted. Replace the view again").into());
-    }
-    let replication_factor = replicas(&own).and_then(|count| i16::try_from(count).ok());
-    let entries = admin.describe_configs(&ConfigResource::Topic(own)).await?.into_iter();
-    let shared = entries.filter(|entry| SHARED_CONFIGS.contains(&entry.name.as_str()));
-    let mut configs = BTreeMap::from_iter(shared.filter_map(|entry| Some((entry.name, entry.value?))));
-    configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
-    let partitions = Some(view.definition.partitions);
-    admin
-        .create_topic_if_missing(
-            NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() },
-            false,
-        )
-        .await?;
-    Ok(())
-}
 
 impl Engine {
     /// Runs a task for each replacement of the service. Returns when the journal has stopped.

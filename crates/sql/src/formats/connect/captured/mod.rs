@@ -79,7 +79,7 @@ pub(crate) struct Captured {
     described_ms: i64,
     /// The fields of the key columns: their names and those of their logical types, which a key without a schema lacks.
     key: Vec<(String, Option<String>)>,
-    /// The columns that have a default or are required, so that adding them may have given older rows a value.
+    /// The columns that may have a default or are required, so that adding them may have given older rows a value.
     filled: Vec<String>,
 }
 
@@ -112,13 +112,20 @@ impl Captured {
             let name = Some(coding.format.name()).filter(|name| name.infers_schema()).unwrap_or(FormatName::Json);
             *coding = Coding { format: name.into(), wrapping: Wrapping::Default };
         }
-        let filled = row.fields().iter().filter(|field| !field.schema.is_optional || field.schema.default.is_some());
+        let filled = row.fields().iter().filter(|field| may_have_default(&field.schema));
         Ok(Some(Self {
             described_ms: newest.timestamp_ms,
             key: key.into_iter().map(|field| (field.name, field.schema.name.clone())).collect(),
             filled: filled.map(|field| field.name.to_uppercase()).collect(),
         }))
     }
+}
+
+/// The connector does not report the defaults of arrays, bytes and numbers without a scale.
+fn may_have_default(column: &ConnectSchema) -> bool {
+    let is_unreported =
+        matches!(column.kind, Type::Array(_) | Type::Struct(_) | Type::Bytes) && column.logical().is_none();
+    !column.is_optional || column.default.is_some() || is_unreported
 }
 
 fn invalid(cause: impl Into<String>) -> ReadError {

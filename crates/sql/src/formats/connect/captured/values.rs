@@ -39,11 +39,11 @@ fn sql_type(schema: &Schema) -> SqlType {
     }
 }
 
-/// The value of a column. Only an exact number may have been captured with another type.
+/// The value of a column. Only an integer may have been captured with another type.
 pub(super) fn read(column: &Field, schema: &Schema, data: &ConnectValue) -> Result<Value, ReadError> {
     let (Field { name, sql_type: wanted }, own) = (column, sql_type(schema));
-    let is_exact = |sql_type: &SqlType| matches!(sql_type, SqlType::Integer | SqlType::Bigint | SqlType::Numeric);
-    if own != *wanted && *data != ConnectValue::Null && !(is_exact(&own) && is_exact(wanted)) {
+    let is_integer = |sql_type: &SqlType| matches!(sql_type, SqlType::Integer | SqlType::Bigint);
+    if own != *wanted && *data != ConnectValue::Null && !(is_integer(&own) && is_integer(wanted)) {
         return Err(invalid(format!(
             "The column {name} has the type {wanted}, but a row was captured with {own}. Take a new snapshot of the \
              table"
@@ -67,7 +67,6 @@ fn value(sql_type: &SqlType, schema: &Schema, data: &ConnectValue) -> Result<Val
             all.iter().map(|one| value(element, items, one)).collect::<Result<_, _>>().map(Value::Array)
         }
         (SqlType::Struct(_), .., Some(micros)) => Ok(Span::of_elapsed(micros).to_value()),
-        (SqlType::Numeric, .., Some(number)) => Ok(Value::Decimal(number.into())),
         (SqlType::Time, .., Some(number)) => {
             let units = time_unit(schema).map_or(1, |(_, units)| units);
             let is_exact = number % units == 0 && (0..=DAY_MS).contains(&(number / units));

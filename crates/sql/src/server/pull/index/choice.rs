@@ -1,11 +1,10 @@
 //! Chooses the index for a query.
 
-use super::{IndexKey, Progress, fields_of};
+use super::registry::{IndexKey, Progress, fields_of, unique_columns};
 use crate::catalog::Source;
-use crate::relational::encoding::is_comparable;
 use crate::relational::{Reading, VIEW_KEY};
 use crate::server::engine::Engine;
-use crate::server::metastore::{Metastore, PersistentQuery};
+use crate::server::metastore::Metastore;
 use crate::server::pull::keys::indexed_values;
 use crate::topology::Key;
 use crate::types::Field;
@@ -21,12 +20,6 @@ pub(super) struct Choice<T> {
     /// The number of these columns.
     length: usize,
     pub(super) values: T,
-}
-
-/// The first unique columns of a view, as far as they can be indexed.
-pub(super) fn unique_columns(query: &PersistentQuery, view: &Source) -> Vec<String> {
-    let can_index = |name: &&String| view.schema.find(name).is_some_and(|column| is_comparable(&column.field.sql_type));
-    query.unique_columns.iter().take_while(can_index).cloned().collect()
 }
 
 /// The index whose first columns have the most known values, unless those of a unique one are all known.

@@ -60,13 +60,11 @@ pub(super) struct Entries {
     pub(super) build: u64,
     /// The number of keys whose last record cannot be read.
     pub(super) unreadable: usize,
-    /// Whether they have only a part of a large transaction.
-    pub(super) is_partial: bool,
 }
 
 impl Entries {
     pub(super) fn new(store: TemporaryStore, build: u64) -> Self {
-        Self { store, build, unreadable: 0, is_partial: false }
+        Self { store, build, unreadable: 0 }
     }
 
     pub(super) fn apply(&mut self, key: &[u8], update: Update) -> Result<(), BoxError> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::{Consumer, ConsumerRecord, TopicPartition};
@@ -11,7 +12,7 @@ use ottla_env::time::{self, Instant};
 use ottla_streams::BoxError;
 
 use super::entries::{Entries, Update};
-use super::{Index, Position, Progress};
+use super::registry::{Index, Position, Progress};
 use crate::formats::ReadError;
 use crate::planner::column;
 use crate::relational::Reading;
@@ -87,6 +88,7 @@ impl Engine {
             let (_permit, fields) = (permit, Vec::from_iter(own.fields.iter().map(|field| field.name.clone())));
             let reading = Reading { uses: fields.iter().map(column).collect(), fields, ..Reading::default() };
             let settings = engine.settings(&Default::default());
+            own.is_partial.store(false, Ordering::Relaxed);
             let reader =
                 ReaderSettings::new((*own.source).clone(), reading, None, &engine.environment(&settings))?.reader()?;
             *own.entries.write() = Some(Entries::new(engine.queries.state.temporary.create()?, build));
@@ -185,12 +187,20 @@ impl Follower<'_> {
         }
         let is_idle = self.ends.is_none();
         let reached = self.ends.take_if(|ends| ends.iter().all(|(partition, end)| read.get(partition) >= Some(end)));
+        for own in self.consumer.assignment() {
+            match self.ends.as_ref().is_some_and(|ends| read.get(&own.partition) >= ends.get(&own.partition)) {
+                true => self.consumer.pause(&own),
+                false => self.consumer.resume(&own),
+            }
+        }
         if let Some(mut updater) = self.updater.take_if(|_| has_records || reached.is_some()) {
             let permit = self.engine.registry_permit(self.index.source.topic.uses_registry()).await?;
-            let (engine, ends) = (Arc::clone(self.engine), reached.clone());
+            let (engine, ends) =
+                (Arc::clone(self.engine), reached.clone().or_else(|| self.ends.clone()).unwrap_or_default());
+            let has_all = reached.is_some();
             let apply = move || {
                 let _permit = permit;
-                updater.add(&records, ends.as_ref())?;
+                updater.add(&records, &ends, has_all)?;
                 engine.queries.state.temporary.check_room().map(|()| updater)
             };
             self.updater = Some(task::blocking("index", apply).await?);
@@ -204,8 +214,8 @@ impl Follower<'_> {
 }
 
 impl Updater {
-    /// Applies the updates before some offsets. Without these, it applies all if too many are pending.
-    fn add(&mut self, records: &[ConsumerRecord], ends: Option<&Offsets>) -> Result<(), BoxError> {
+    /// Applies the updates before some offsets. Unless it has all of these, it does so only if too many are pending.
+    fn add(&mut self, records: &[ConsumerRecord], ends: &Offsets, has_all: bool) -> Result<(), BoxError> {
         for record in records {
             let update = self.decode(record)?;
             self.pending.push((
@@ -216,18 +226,18 @@ impl Updater {
             ));
         }
         let bytes = self.pending.iter().map(|(.., key, update)| key.len() + update.bytes()).sum::<usize>();
-        if ends.is_none() && bytes <= MAX_PENDING_BYTES {
+        if !has_all && bytes <= MAX_PENDING_BYTES {
             return Ok(());
         }
         let mut locked = self.index.entries.write();
         let entries = locked.as_mut().ok_or("the index has no entries")?;
         // It stays set after a failure, which can leave a row without its entry.
-        entries.is_partial = true;
-        let is_due = |partition: &i32, offset: &i64| ends.is_none_or(|ends| Some(offset) < ends.get(partition));
+        self.index.is_partial.store(true, Ordering::Relaxed);
+        let is_due = |partition: &i32, offset: &i64| Some(offset) < ends.get(partition);
         for (.., key, update) in self.pending.extract_if(.., |(partition, offset, ..)| is_due(partition, offset)) {
             entries.apply(&key, update)?;
         }
-        entries.is_partial = ends.is_none();
+        self.index.is_partial.store(!has_all, Ordering::Relaxed);
         Ok(())
     }
 

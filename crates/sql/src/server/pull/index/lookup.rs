@@ -3,9 +3,10 @@
 //! A lookup waits for its view and reports its warnings as a scan does. That takes several requests to the brokers, so
 //! the lookups of PostgreSQL's clients share a recent *check*, which is renewed in the background while they continue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::rights::Operation;
@@ -14,8 +15,8 @@ use ottla_env::task;
 use ottla_env::time::Instant;
 use ottla_http::Counted;
 
-use super::Index;
-use super::entries::{Entries, prefix};
+use super::entries::prefix;
+use super::registry::{Check, Index, RENEWAL_AGE};
 use crate::catalog::Source;
 use crate::relational::Reading;
 use crate::scan::{RowFilter, weight};
@@ -28,11 +29,6 @@ use crate::server::pull::view::ViewGuard;
 use crate::server::session::LAG_WAIT;
 use crate::topology::Row;
 
-/// The age at which a lookup renews a check, and that up to which it may use it.
-const RENEWAL_AGE: Duration = Duration::from_millis(500);
-const MAX_AGE: Duration = Duration::from_secs(1);
-/// How long a check is used while it is being renewed. The renewal waits for a view that is behind.
-const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a lookup waits for an index that is behind before it scans the view, and how long if it may not scan.
 const INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 const INDEX_TIMEOUT_WITHOUT_SCAN: Duration = Duration::from_secs(30);
@@ -43,39 +39,6 @@ pub(in crate::server::pull) enum Lookup<T> {
     Found(T),
     /// The view must be scanned. It has a snapshot if it has been waited for.
     Scan(Option<Box<(Snapshot, ViewGuard)>>),
-}
-
-/// The outcome of waiting for a view and for its index.
-#[derive(Clone)]
-pub(super) struct Check {
-    build: u64,
-    pub(super) warnings: Vec<Diagnostic>,
-    made: Instant,
-    /// When its renewal has begun.
-    renewed: Option<Instant>,
-}
-
-impl Check {
-    fn is_valid(&self, now: Instant) -> bool {
-        now < self.renewed.map_or(self.made + MAX_AGE, |began| began + RENEWAL_TIMEOUT)
-    }
-
-    /// The entries, unless they have been built again since, or a scan would have another outcome.
-    pub(super) fn usable<'e>(&self, entries: &'e Option<Entries>) -> Option<&'e Entries> {
-        entries.as_ref().filter(|entries| entries.build == self.build && entries.unreadable == 0 && !entries.is_partial)
-    }
-}
-
-pub(super) struct Usage {
-    pub(super) last: Instant,
-    /// By user, because warnings name only what their user may see.
-    checks: BTreeMap<String, Check>,
-}
-
-impl Default for Usage {
-    fn default() -> Self {
-        Self { last: Instant::now(), checks: BTreeMap::new() }
-    }
 }
 
 impl Engine {
@@ -117,7 +80,8 @@ impl Engine {
     ) -> Option<Check> {
         let (now, mut usage) = (Instant::now(), index.usage.lock());
         usage.last = now;
-        let may_share = asked.is_postgres && !asked.session.contains_key(LAG_WAIT);
+        let may_share =
+            asked.is_postgres && !asked.session.contains_key(LAG_WAIT) && !index.is_partial.load(Ordering::Relaxed);
         let check = usage
             .checks
             .get_mut(asked.actor.name().unwrap_or_default())
@@ -187,7 +151,7 @@ impl Engine {
                     ControlFlow::Break(())
                 }
             };
-            let entries = check.usable(&locked)?;
+            let entries = check.usable(&index, &locked)?;
             for prefix in &prefixes {
                 entries.visit(prefix, index.fields.len(), &mut take).ok()?.continue_value()?;
             }

@@ -12,7 +12,7 @@ use ottla_env::diagnostic::Diagnostic;
 
 use super::choice::choose;
 use super::entries::prefix;
-use super::{Index, fields_of};
+use super::registry::{Index, fields_of};
 use crate::ast::relational::{Body, Table};
 use crate::ast::{Expression, Operator, StandardQuery};
 use crate::catalog::Source;
@@ -155,7 +155,11 @@ impl PreparedLookup {
             rows.push(row);
             if rows.len() > MAX_ROWS || bytes > MAX_BYTES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        check.usable(&*index.entries.try_read()?)?.visit(&key, index.fields.len(), &mut take).ok()?.continue_value()?;
+        check
+            .usable(&index, &*index.entries.try_read()?)?
+            .visit(&key, index.fields.len(), &mut take)
+            .ok()?
+            .continue_value()?;
         rows.retain(|row| self.equalities.iter().all(|(at, parameter)| is_equal(&row[*at], &parameters[*parameter])));
         let rows = self.result(rows).ok().filter(|_| self.state.as_ptr() == Arc::as_ptr(&engine.journal.state()))??;
         asked.actor.record(Operation::Read, [topic]);
