@@ -45,7 +45,7 @@ type Connection = psycopg.Connection[Any]
 
 
 def load(node: SqlNode, ours: Connection, theirs: Connection, rows: int) -> None:
-    theirs.execute(f"CREATE TABLE served ({COLUMNS}); INSERT INTO served {ROWS.format(rows)}")
+    theirs.execute(f"CREATE TABLE served ({COLUMNS}); INSERT INTO served {ROWS.format(rows)}", prepare=False)
     theirs.execute("VACUUM ANALYZE served")
     ours.execute(f"CREATE TABLE orders ({COLUMNS}) WITH (KAFKA_TOPIC='orders', FORMAT='JSON', PARTITIONS=2)")
     records = "COPY (SELECT id || '|' || (TO_JSONB(served) - 'id')::TEXT FROM served) TO STDOUT"
@@ -84,7 +84,7 @@ def compare(servers: list[tuple[Connection, int]], work: Callable[[Connection], 
 
 def latencies(node: SqlNode, ours: Connection, theirs: Connection) -> list[float]:
     """The seconds from each commit in PostgreSQL until a lookup in a view of its tables shows it."""
-    theirs.execute(CAPTURED)
+    theirs.execute(CAPTURED, prepare=False)
     database = {"hostname": "127.0.0.1", "port": theirs.info.port, "user": "ottla", "dbname": "postgres"}
     properties = {f"database.{name}": str(value) for name, value in database.items()}
     properties |= {"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "topic.prefix": "shop"}
