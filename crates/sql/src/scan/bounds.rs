@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::worker::Columns;
+use super::filter::Columns;
 use crate::ast::{Expression, Operator, SourceKind};
 use crate::catalog::Source;
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME};

@@ -3,14 +3,31 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use super::worker::Columns;
 use crate::catalog::StatementError;
-use crate::expression::{Compiled, ValueChecks, compile};
+use crate::expression::{Compiled, Scope, ValueChecks, compile};
 use crate::functions::{FunctionError, Registry, Rules, limit};
 use crate::relational::Reading;
 use crate::topology::Row;
-use crate::types::Field;
+use crate::types::{Field, SqlType};
 use crate::value::Value;
+
+/// The columns of a record, with the checks of its query.
+pub(super) struct Columns<'a>(pub(super) &'a [Field], pub(super) Option<&'a Arc<ValueChecks>>);
+
+impl Scope for Columns<'_> {
+    fn column(&self, _: Option<&str>, name: &str) -> Option<(usize, SqlType)> {
+        let (index, field) = self.0.iter().enumerate().find(|(_, field)| field.name == name)?;
+        Some((index, field.sql_type.clone()))
+    }
+
+    fn is_analytic(&self) -> bool {
+        true
+    }
+
+    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
+        self.1.cloned()
+    }
+}
 
 /// Whether a condition holds for a row. An error in any part of it is an error.
 #[inline]

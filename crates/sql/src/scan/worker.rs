@@ -10,16 +10,15 @@ use ottla_env::diagnostic::Diagnostic;
 
 use super::SKIP_UNREADABLE;
 use super::decoder::{Decoder, Record};
-use super::filter::accepts;
+use super::filter::{Columns, accepts};
 use super::memory::value_weight;
 use super::sample::{Inferred, SAMPLE_RECORDS};
 use crate::catalog::{Source, StatementError};
-use crate::expression::{Compiled, Scope, ValueChecks, compile};
+use crate::expression::{Compiled, ValueChecks, compile};
 use crate::formats::ReadError;
 use crate::functions::{Rules, limit};
 use crate::relational::Reading;
 use crate::topology::{Environment, Row};
-use crate::types::{Field, SqlType};
 use crate::value::Value;
 
 /// The maximum size of [`Decoded`].
@@ -72,24 +71,6 @@ pub(crate) struct Decoded {
     /// The fields of the accepted records.
     values: VecDeque<Value>,
     bytes: usize,
-}
-
-/// The columns of a record, with the checks of its query.
-pub(super) struct Columns<'a>(pub(super) &'a [Field], pub(super) Option<&'a Arc<ValueChecks>>);
-
-impl Scope for Columns<'_> {
-    fn column(&self, _: Option<&str>, name: &str) -> Option<(usize, SqlType)> {
-        let (index, field) = self.0.iter().enumerate().find(|(_, field)| field.name == name)?;
-        Some((index, field.sql_type.clone()))
-    }
-
-    fn is_analytic(&self) -> bool {
-        true
-    }
-
-    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
-        self.1.cloned()
-    }
 }
 
 impl Worker {

@@ -38,6 +38,7 @@ mod pull;
 mod push;
 mod queries;
 mod query_report;
+mod query_topics;
 mod readers;
 mod recreated;
 mod replacement;

@@ -16,7 +16,7 @@ use ottla_registry_client::Registry as RegistryClient;
 use ottla_streams::runtime::{
     Handlers, KafkaStreams, ProductionExceptionResponse, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse,
 };
-use ottla_streams::{Flow, HandlerResponse, StreamsError, Subtopology, Topology};
+use ottla_streams::{Flow, HandlerResponse, StreamsError, Topology};
 use parking_lot::Mutex;
 
 use super::begin;
@@ -29,6 +29,7 @@ use super::log::ServerLog;
 use super::metastore::{Metastore, PersistentQuery};
 use super::new_topic::{NO_LIMIT, TIMESTAMP_LIMIT};
 use super::policy;
+use super::query_topics::{changelogs, repartitions, sources};
 use super::replacement::{check_current, create_staging_topic};
 use super::running::Running;
 use super::schemas::Prefetch;
@@ -512,30 +513,6 @@ fn response_to(error: &RuntimeError) -> UncaughtExceptionResponse {
         return UncaughtExceptionResponse::ShutdownClient;
     }
     UncaughtExceptionResponse::ReplaceThread
-}
-
-fn repartitions(topology: &Topology, application: &str) -> Vec<String> {
-    let internal = topology.subtopologies(application).into_iter().flat_map(|part| part.repartition_source_topics);
-    internal.map(|topic| topic.name).collect()
-}
-
-fn changelogs(topology: &Topology, application: &str) -> Vec<String> {
-    let internal = topology.subtopologies(application).into_iter().flat_map(|part| part.changelog_topics);
-    internal.map(|topic| topic.name).collect()
-}
-
-/// The topics whose partitions divide a store.
-fn sources(topology: &Topology, application: &str, store: &str) -> Vec<String> {
-    let changelog = format!("{application}-{store}-changelog");
-    let has_store = |found: &Subtopology| {
-        found.source_changelogs.contains_key(store)
-            || found.changelog_topics.iter().any(|topic| topic.name == changelog)
-    };
-    let found = topology.subtopologies(application).into_iter().find(has_store);
-    found.map_or_else(Vec::new, |found| {
-        let repartitioned = found.repartition_source_topics.into_iter().map(|topic| topic.name);
-        found.source_topics.into_iter().chain(repartitioned).collect()
-    })
 }
 
 async fn close(running: &Running) {

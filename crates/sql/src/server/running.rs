@@ -21,6 +21,8 @@ use crate::formats::FormatError;
 use crate::registry::QueryRegistry;
 use crate::topology::View;
 
+/// After this time without a successful heartbeat, the tasks of this server may be running on another one.
+pub(super) const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
 /// How long the scans of a view can delay its replacement.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 use twox_hash::XxHash3_64;
 
-use super::Asked;
+use super::asked::{Asked, NOW};
 use super::routes::Routes;
 use super::stores::{CLOSE_TIME_UNKNOWN, DELETED_ROWS, DISCONNECTED, Wanted};
 use crate::ast::Statement;
@@ -34,8 +34,6 @@ pub(super) const IS_FORWARDED: &str = "request.ksql.query.pull.skip.forwarding";
 const PARTITIONS: &str = "request.ksql.query.pull.partition";
 /// The [`version`] of the query whose stores a forwarded request reads.
 const VERSION: &str = "request.ksql.ottla.query.version";
-/// The value of `NOW()` on the server that has forwarded the query.
-pub(super) const NOW: &str = "request.ksql.ottla.query.now.ms";
 /// Time for the rows of a server.
 const PATIENCE: Duration = Duration::from_secs(30);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);

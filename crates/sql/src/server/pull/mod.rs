@@ -7,6 +7,7 @@
 //!          └── scan: the records of a topic within the offsets that can match
 //! ```
 
+mod asked;
 mod checks;
 mod declared;
 mod forward;
@@ -33,15 +34,15 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use ottla_client::rights::Actor;
 use ottla_env::diagnostic::Severity;
-use ottla_env::{time, watch};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use ottla_env::watch;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::engine::{Engine, Session};
 use super::fault::Fault;
-use super::rest::{Form, Item, Rows};
+use super::rest::Rows;
 use super::running::Running;
 use super::waiting::Peak;
-use crate::ast::{SourceKind, StandardQuery};
+use crate::ast::SourceKind;
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION};
 use crate::catalog::{Column, PlainView, Source};
 use crate::planner::Settings;
@@ -49,6 +50,7 @@ use crate::relational;
 use crate::scan::{MEMORY_MAX, Memory};
 use crate::topology::View;
 use crate::types::SqlType;
+pub(crate) use asked::Asked;
 pub(super) use index::{Indexes, PreparedLookup};
 pub(super) use keys::constant;
 use plan::{Named, Origin, Planned};
@@ -64,32 +66,6 @@ const MAX_REPLANS: usize = 3;
 const DEFAULT_MEMORY: usize = 128 << 20;
 /// Whether queries that name no key may read whole tables.
 const TABLE_SCAN: &str = "ksql.query.pull.table.scan.enabled";
-
-/// A pull query with its request.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Asked<'r> {
-    pub(crate) query: &'r StandardQuery,
-    pub(crate) session: &'r Session,
-    pub(crate) actor: &'r Actor,
-    /// The header `Authorization`, which other servers want as well.
-    pub(crate) login: Option<&'r str>,
-    /// The form of the response.
-    pub(crate) form: Form,
-    /// Receives the progress of a scan until its columns are known.
-    pub(crate) progress: Option<&'r mpsc::Sender<Item>>,
-    /// The value of `NOW()`.
-    pub(crate) now_ms: i64,
-    /// Whether its client uses PostgreSQL's protocol.
-    pub(crate) is_postgres: bool,
-}
-
-impl<'r> Asked<'r> {
-    /// A query that is only planned.
-    pub(crate) fn without_client(query: &'r StandardQuery, session: &'r Session, actor: &'r Actor) -> Self {
-        let now_ms = session.get(forward::NOW).and_then(|now| now.parse().ok()).unwrap_or_else(time::wall_clock_ms);
-        Self { query, session, actor, login: None, form: Form::Objects, progress: None, now_ms, is_postgres: false }
-    }
-}
 
 /// The place of a query among those that read records, and its entry in `SHOW QUERIES`.
 struct Admission {

@@ -20,7 +20,7 @@ use super::{Asked, TABLE_SCAN};
 use crate::server::engine::Engine;
 use crate::server::fault::{FAILED_EXPRESSION, Fault};
 use crate::server::query_report::QueryReport;
-use crate::server::running::Running;
+use crate::server::running::{MAX_UNCONFIRMED, Running};
 use crate::topology::{Key, Row, View};
 use crate::value::Value;
 
@@ -32,8 +32,6 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const THREAD_PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_millis(500);
-/// After this time without a successful heartbeat, the tasks of this server may be running on another one.
-pub(super) const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
 /// The codes of the warnings about a server's stores.
 pub(super) const DISCONNECTED: &str = "server_disconnected";
 pub(super) const DELETED_ROWS: &str = "deleted_rows";

@@ -10,12 +10,11 @@ use ottla_streams::runtime::State;
 use super::Asked;
 use super::lag::Consistency;
 use super::snapshot::Snapshot;
-use super::stores::MAX_UNCONFIRMED;
 use crate::catalog::Source;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::reports::VIEW_CATCHING_UP;
-use crate::server::running::Running;
+use crate::server::running::{MAX_UNCONFIRMED, Running};
 
 /// The code of a query whose view has changed since the query was planned.
 pub(super) const REPLACED: u32 = 50_301;
