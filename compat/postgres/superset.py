@@ -81,8 +81,6 @@ def results(api: str, headers: dict[str, str], name: str, url: str) -> Iterator[
     for table, query in CHARTS:
         chart = post("chart/data", {"datasource": {"id": datasets[table], "type": "table"}, "queries": [query]})
         yield sorted(map(json.dumps, chart["result"][0]["data"])) or ["no rows", name]
-    statement = {"database_id": database, "schema": "public", "sql": "SELECT * FROM totals ORDER BY item"}
-    yield post("sqllab/execute/", statement)["data"]
     # Superset's own database rejects two datasets with the same name.
     for dataset in datasets.values():
         call("DELETE", f"dataset/{dataset}")

@@ -47,10 +47,10 @@ pub(super) const BACKOFF: ConfigKey =
 pub(super) const QUOTES: ConfigKey = key(
     "quote.sql.identifiers",
     Text,
-    Some("always"),
-    OneOf(&["always", "never"]),
+    Some(""),
+    OneOf(&["", "always", "never"]),
     Medium,
-    "Whether table and column names are quoted, which preserves their case. Unless it is set, a sink uses lower case in PostgreSQL for the uppercase columns that SQL writes in Avro.",
+    "Whether table and column names are quoted, which preserves their case. By default they are, but a sink uses lower case in PostgreSQL for the uppercase columns that SQL writes in Avro.",
 );
 
 pub(super) const INSERT_MODE: ConfigKey = key(
@@ -376,7 +376,7 @@ impl Access {
         Ok(Self {
             url,
             credentials: Credentials { user: text(&USER)?, password: text(&PASSWORD)?, clock },
-            quotes: config.string(&QUOTES)?.eq_ignore_ascii_case("always"),
+            quotes: !config.string(&QUOTES)?.eq_ignore_ascii_case("never"),
             attempts: u32::try_from(config.int(&ATTEMPTS)?).unwrap_or(1),
             backoff: duration(config, &BACKOFF)?,
         })

@@ -16,7 +16,7 @@ use ottla_registry_client::Registry as RegistryClient;
 use ottla_streams::runtime::{
     Handlers, KafkaStreams, ProductionExceptionResponse, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse,
 };
-use ottla_streams::{Flow, HandlerResponse, StreamsError, Topology};
+use ottla_streams::{Flow, HandlerResponse, StreamsError};
 use parking_lot::Mutex;
 
 use super::begin;

@@ -75,7 +75,7 @@ impl Settings {
             whitelist: config.list(&FIELDS_WHITELIST)?,
             table_format: config.string(&TABLE_NAME_FORMAT)?,
             value_column: config.string(&VALUE_COLUMN)?,
-            folds_names: !config.0.contains_key(QUOTES.name),
+            folds_names: !config.is_set(&QUOTES),
             deletes: config.optional_boolean(&DELETE_ENABLED)? != Some(false) && key_mode == KeyMode::RecordKey,
             creates: config.boolean(&AUTO_CREATE)?,
             evolves: config.boolean(&AUTO_EVOLVE)?,
