@@ -22,6 +22,12 @@ TABLES = """
         rounded timestamp(3), "shippedAt" timestamptz, took interval, details jsonb, raw bytea, tags text[],
         prices numeric(9,2)[], days date[]);
     CREATE TABLE rates (code text, day date, at timestamp, tier numeric, rate int, PRIMARY KEY (code, day, at, tier))"""
+# The log has no rows for these statements, so the connectors take new snapshots.
+ALTERATIONS = """
+    ALTER TABLE customers RENAME name TO swapped; ALTER TABLE customers RENAME notes TO name;
+    ALTER TABLE customers RENAME swapped TO notes;
+    ALTER TABLE orders ALTER amount TYPE numeric(20,8) USING amount / 2, DROP paid, ADD paid boolean DEFAULT true;
+    ALTER TABLE orders ALTER paid DROP DEFAULT"""
 CUSTOMER = "md5(%(customer)s::text)::uuid"
 # The choices for each column of an order, beside null.
 VALUES = {
@@ -142,3 +148,7 @@ def tables(servers: Servers, directory: Path) -> None:
         changed = f"{QUERIES[2]} WHERE code <> 'a'"
         ottla.execute("CREATE OR REPLACE MATERIALIZED VIEW plain_2 AS " + changed.format(rates='"plain.public.rates"'))
         await_equal(node, ottla, "SELECT * FROM plain_2", rows(source, changed.format(rates="rates")))
+        source.execute(ALTERATIONS)
+        for original, query in pairs:
+            if "rates" not in original:
+                await_equal(node, ottla, query, rows(source, original))

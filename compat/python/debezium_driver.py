@@ -88,6 +88,7 @@ class Worker:
             "name": name,
             "tasks.max": "1",
             "topic.prefix": name,
+            "snapshot.altered.tables": "false",
             "schema.name.adjustment.mode": "avro" if forms else "none",
             "provide.transaction.metadata": "false" if forms else "true",
             "schema.history.internal.kafka.bootstrap.servers": BOOTSTRAP,

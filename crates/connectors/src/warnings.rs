@@ -39,9 +39,9 @@ pub(crate) const CHANGES_LOST: Warning = Warning {
     message: "the records may lack changes of captured tables",
     remedy: "see the worker's log for the cause, and copy the tables again",
 };
-pub(crate) const COLUMN_FILLED: Warning = Warning {
+pub(crate) const TABLE_ALTERED: Warning = Warning {
     code: "column_added",
-    message: "existing rows produce no records for a new column",
+    message: "existing rows produce no records for a new or altered column",
     remedy: "take a snapshot of the table",
 };
 pub(crate) const ALTER_IGNORE: Warning = Warning {

@@ -15,11 +15,6 @@ pub(super) fn lossy_column(table: &TableId, column: &str, remedy: &str) -> DataE
     DataError::invalid_record(format!("cannot capture column {table}.{column}: {remedy}"))
 }
 
-/// Reports a new column that the database fills in existing rows without logging them.
-pub(super) fn filled_column(table: &TableId, column: &str) {
-    warnings::COLUMN_FILLED.report_and_log(&format!("{table}.{column}"));
-}
-
 /// Reports that the deletes since an interrupted snapshot cannot be read.
 pub(super) fn missed_deletes(cause: &str) {
     tracing::warn!(

@@ -189,6 +189,14 @@ pub(crate) const SNAPSHOT_SELECTS: ConfigKey = key(
 );
 pub(crate) const SNAPSHOT_DELAY: ConfigKey =
     key("snapshot.delay.ms", Long, Some("0"), AtLeast(0), Low, "The delay before a snapshot starts.");
+pub(crate) const SNAPSHOT_ALTERED: ConfigKey = key(
+    "snapshot.altered.tables",
+    Boolean,
+    Some("true"),
+    Any,
+    Medium,
+    "Whether the connector takes a new snapshot of a table after a DDL statement has changed its existing rows.",
+);
 pub(crate) const MAX_BATCH: ConfigKey = key(
     "max.batch.size",
     Int,
@@ -239,7 +247,7 @@ pub(crate) const RETRY_WAIT: ConfigKey = key(
 );
 
 /// The properties that all connectors have with the same conditions.
-const COMMON: [ConfigKey; 40] = [
+const COMMON: [ConfigKey; 41] = [
     TOPIC_PREFIX,
     TOPIC_DELIMITER,
     TOPIC_HEARTBEAT_PREFIX,
@@ -264,6 +272,7 @@ const COMMON: [ConfigKey; 40] = [
     SNAPSHOT_TABLES,
     SNAPSHOT_SELECTS,
     SNAPSHOT_DELAY,
+    SNAPSHOT_ALTERED,
     MAX_BATCH,
     EXTENDED_HEADERS,
     PLACEHOLDER,

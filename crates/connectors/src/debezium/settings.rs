@@ -18,7 +18,9 @@ use super::names::{Names, TableId};
 use super::properties as p;
 use super::shape::Operation;
 use super::signals::SignalSettings;
+use super::snapshot::reads;
 use super::temporal::TimeMode;
+use crate::warnings;
 
 /// What happens to a value that has no form in a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,6 +101,9 @@ pub(crate) struct Common {
     /// Queries by the names of their tables.
     pub(crate) snapshot_selects: Vec<(String, String)>,
     pub(crate) snapshot_delay: Duration,
+    snapshots_altered: bool,
+    /// Whether records are messages instead of rows, so that a snapshot would send them again.
+    is_outbox: bool,
     pub(crate) max_batch: usize,
     /// The headers of all records.
     pub(crate) headers: Vec<Header>,
@@ -124,6 +129,12 @@ pub(crate) fn text(config: &Config, key: &ConfigKey) -> Result<Option<String>, I
 pub(crate) fn emits_truncates(config: &Config) -> bool {
     let skipped = config.list(&p::SKIPPED_OPERATIONS).unwrap_or_default();
     !skipped.is_empty() && !skipped.iter().any(|code| code.eq_ignore_ascii_case(Operation::Truncate.code()))
+}
+
+/// Whether the configuration turns rows into messages.
+pub(crate) fn is_outbox(config: &Config) -> bool {
+    let mut classes = config.0.iter().filter(|(name, _)| name.starts_with("transforms.") && name.ends_with(".type"));
+    classes.any(|(_, class)| class.trim().ends_with("EventRouter"))
 }
 
 impl Common {
@@ -169,6 +180,8 @@ impl Common {
             snapshot_tables: patterns(config, &p::SNAPSHOT_TABLES)?,
             snapshot_selects: selects.collect(),
             snapshot_delay: duration(config, &p::SNAPSHOT_DELAY)?,
+            snapshots_altered: config.boolean(&p::SNAPSHOT_ALTERED)?,
+            is_outbox: is_outbox(config),
             max_batch: usize::try_from(config.int(&p::MAX_BATCH)?).unwrap_or(1).max(1),
             headers,
             placeholder: placeholder(&config.string(&p::PLACEHOLDER)?).ok_or_else(|| {
@@ -184,6 +197,25 @@ impl Common {
             signals: SignalSettings::new(config)?,
             names,
         })
+    }
+
+    /// Whether the initial snapshot reads all rows of a table.
+    pub(crate) fn snapshots_all_rows(&self, id: &TableId) -> Result<bool, DataError> {
+        Ok(reads(self, id)? && self.snapshot_selects.iter().all(|(table, _)| *table != id.to_string()))
+    }
+
+    /// Whether a table gets a new snapshot after DDL has changed its rows. Warns if its copies stay outdated.
+    pub(crate) fn repeats_snapshot(&self, id: &TableId, mode: SnapshotMode) -> Result<bool, DataError> {
+        if self.is_outbox || self.signals.is_table(id) {
+            return Ok(false);
+        }
+        let repeats = self.snapshots_altered && mode != SnapshotMode::Never && self.snapshots_all_rows(id)?;
+        if repeats {
+            tracing::info!(table = %id, "a DDL statement has changed the rows of a table; taking a new snapshot");
+        } else {
+            warnings::TABLE_ALTERED.report_and_log(&id.to_string());
+        }
+        Ok(repeats)
     }
 
     /// Whether events of an operation are left out.

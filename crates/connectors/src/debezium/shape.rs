@@ -9,7 +9,7 @@ use ottla_connect_api::data::{Data, Header, Record, Schema, Type, Value};
 use super::mapping::{Mapping, SourceType};
 use super::names::TableId;
 use super::schemas::{field, optional, structure};
-use super::settings::{Common, emits_truncates};
+use super::settings::{Common, emits_truncates, is_outbox};
 use super::transactions;
 use crate::selection::try_filter;
 use crate::warnings;
@@ -166,8 +166,7 @@ impl Shape {
             table: id.to_string(),
             topic,
             key,
-            is_in_snapshot: super::snapshot::reads(common, id)?
-                && common.snapshot_selects.iter().all(|(table, _)| *table != id.to_string()),
+            is_in_snapshot: common.snapshots_all_rows(id)?,
             is_plain: shown.len() == columns.len() && shown.iter().all(|shown| shown.mapping.is_none()),
             shown,
             columns: columns.iter().map(|column| column.name.clone()).collect(),
@@ -320,9 +319,7 @@ pub(crate) fn row_changes(config: &Config) -> Option<fn(&Record) -> bool> {
         let is_envelope = |schema: &Arc<Schema>| schema.fields().first().is_some_and(|field| field.name == "before");
         record.key.value != Value::Null && record.value.schema.as_ref().is_none_or(is_envelope)
     };
-    let mut classes = config.0.iter().filter(|(name, _)| name.starts_with("transforms.") && name.ends_with(".type"));
-    let is_outbox = classes.any(|(_, class)| class.trim().ends_with("EventRouter"));
-    (!is_outbox).then_some(if emits_truncates(config) { |_| false } else { is_row_change })
+    (!is_outbox(config)).then_some(if emits_truncates(config) { |_| false } else { is_row_change })
 }
 
 /// The record that lets a compacted topic forget a deleted row.

@@ -17,6 +17,7 @@ macro_rules! with_both {
     };
 }
 
+mod altered;
 mod columns;
 mod defaults;
 mod mysql;
@@ -42,6 +43,7 @@ async fn capture(node: &Node, mysql: &Mysql, tables: &str) -> Worker {
         ("name", "changes"),
         ("topic.prefix", "server"),
         ("table.include.list", tables),
+        ("snapshot.altered.tables", "false"),
         ("schema.history.internal.kafka.topic", "history"),
         ("key.converter", "org.apache.kafka.connect.json.JsonConverter"),
         ("key.converter.schemas.enable", "false"),

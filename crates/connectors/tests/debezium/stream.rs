@@ -90,6 +90,7 @@ impl Stream {
             ("include.schema.changes", "false"),
             ("tombstones.on.delete", "false"),
             ("skipped.operations", "none"),
+            ("snapshot.altered.tables", "false"),
             ("retriable.restart.connector.wait.ms", "100"),
             ("signal.enabled.channels", "file"),
             ("signal.file", signals.as_str()),

@@ -98,7 +98,7 @@ impl<'c> Changes<'c> {
     ) -> Self {
         Self {
             schema_topic: settings.has_schema_changes.then(|| SchemaTopic::new(settings, &records.source)),
-            snapshots: Snapshots::new(&settings.common.signals, &tracker.position().snapshots),
+            snapshots: Snapshots::new(&settings.common.signals, &tracker.position().snapshots, server.has_gtids),
             last: Last::default(),
             watermark: None,
             channels,

@@ -18,6 +18,7 @@
 //!   `gtids`.
 //! * `chunks` reads tables for incremental snapshots, which `obedience` starts as signals say.
 
+mod altered;
 mod capture;
 mod cascades;
 mod catalog;

@@ -2,8 +2,9 @@
 
 use ottla_env::time;
 
+use super::super::names::TableId;
 use super::super::records::Position as _;
-use super::super::signals::{Signal, Step, Tables as _};
+use super::super::signals::{Request, Signal, Step, Tables as _};
 use super::super::source::Marker;
 use super::changes::Changes;
 use super::chunks::Chunks;
@@ -26,6 +27,25 @@ impl Changes<'_> {
             last: &mut self.last,
         };
         let step = self.snapshots.obey(signal, &mut tables).await?;
+        self.take_step(step).await
+    }
+
+    /// Reads a table again after `ALTER TABLE`. The offset does not pass the statement before it has the snapshot.
+    pub(super) async fn repeat_snapshot(&mut self, id: TableId) -> Result<(), CaptureError> {
+        if self.known.tables().get(&id).is_none_or(|layout| layout.key().is_empty()) {
+            warnings::TABLE_ALTERED.report_and_log(&id.to_string());
+        } else if self.settings.common.repeats_snapshot(&id, self.settings.snapshot)? {
+            if !self.snapshots.is_possible() {
+                return self.take_step(Step::ReadAlone(vec![id], Request::default())).await;
+            }
+            self.snapshots.repeat(&id);
+            self.note();
+        }
+        Ok(())
+    }
+
+    async fn take_step(&mut self, step: Step) -> Result<(), CaptureError> {
+        let (server, settings) = (self.server, self.settings);
         match step {
             Step::Done => {}
             Step::Emit => self.emit().await?,
@@ -63,7 +83,7 @@ impl Changes<'_> {
 
     /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
     pub(super) async fn continue_snapshot(&mut self) -> Result<(), CaptureError> {
-        if self.settings.common.signals.is_read_only && !self.tracker.is_between_transactions() {
+        if self.snapshots.uses_positions() && !self.tracker.is_between_transactions() {
             return Ok(());
         }
         if self.snapshots.is_due() {

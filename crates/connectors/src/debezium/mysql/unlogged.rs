@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable as _;
 
-use super::super::inexact::filled_column;
 use super::super::names::TableId;
 use super::catalog::text;
 use super::ddl::{Alteration, Ddl};
@@ -98,24 +97,12 @@ pub(super) fn warn_of_ddl(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Re
     for id in crate::selection::try_filter(replaced, |id| settings.captures(id))? {
         warnings::TABLE_REPLACED.report_and_log(&id.to_string());
     }
-    match ddl {
-        Ddl::Alter { id, alterations } if settings.captures(id)? => {
-            for alteration in alterations {
-                if let Alteration::Add { definition, .. } = alteration
-                    && (definition.column.is_required || definition.column.default.is_some())
-                {
-                    filled_column(id, &definition.column.name);
-                }
+    if matches!(ddl, Ddl::Drop(_) | Ddl::DropDatabase(_)) {
+        for (id, _) in tables.iter().filter(|(id, _)| ddl.touches(id)) {
+            if settings.captures(id)? {
+                warnings::TABLE_DROPPED.report_and_log(&id.to_string());
             }
         }
-        Ddl::Drop(_) | Ddl::DropDatabase(_) => {
-            for (id, _) in tables.iter().filter(|(id, _)| ddl.touches(id)) {
-                if settings.captures(id)? {
-                    warnings::TABLE_DROPPED.report_and_log(&id.to_string());
-                }
-            }
-        }
-        _ => {}
     }
     Ok(())
 }

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use ottla_connect_api::DataError;
 use ottla_env::time::{self, Instant};
 
-use super::super::inexact::filled_column;
 use super::super::names::TableId;
 use super::super::records::{Position as _, Records};
 use super::super::shape::{Change, Operation};
 use super::super::signals::{Channels, Signal, Snapshots, Step, Tables as _};
 use super::super::source::Marker;
+use super::altered::Altered;
 use super::chunks::{Chunks, Last};
 use super::decode::{Cell, Message, Relation, Tuple};
 use super::deferrable::NewKeys;
@@ -71,6 +71,9 @@ pub(super) struct Changes<'c> {
     is_in_transaction: bool,
     /// The last position at which the server had no more changes.
     idle: Lsn,
+    /// When the catalog is next compared with the position.
+    inventory_at: Instant,
+    altered: Altered,
     snapshots: Snapshots<Table>,
     /// The table that the snapshots have read last.
     last: Last,
@@ -103,7 +106,9 @@ impl<'c> Changes<'c> {
             is_old: false,
             is_in_transaction: false,
             idle: Lsn::default(),
-            snapshots: Snapshots::new(&settings.common.signals, &position.snapshots),
+            inventory_at: Instant::now(),
+            altered: Altered::default(),
+            snapshots: Snapshots::new(&settings.common.signals, &position.snapshots, true),
             last: Last::default(),
             watermark: Lsn::default(),
             channels,
@@ -116,12 +121,12 @@ impl<'c> Changes<'c> {
 
     /// Reads the stream until the worker wants no more records, or an error.
     pub(super) async fn follow(&mut self, feed: &mut Feed) -> Result<(), CaptureError> {
-        if self.settings.common.signals.is_read_only {
+        if self.snapshots.uses_positions() {
             self.last.streamed = Streamed::at_start(self.session).await?;
         }
         self.origin = restore::origin(self.session, self.settings).await?;
         let mut stored = self.records.output.stored();
-        let mut inventory_at = self.update_inventory().await?;
+        self.update_inventory().await?;
         loop {
             self.continue_snapshot().await?;
             if !feed.has_next() {
@@ -135,7 +140,7 @@ impl<'c> Changes<'c> {
                     self.confirm(feed);
                 }
                 () = self.records.due() => self.beat().await?,
-                () = time::sleep_until(inventory_at) => inventory_at = self.update_inventory().await?,
+                () = time::sleep_until(self.inventory_at) => self.update_inventory().await?,
                 signal = self.channels.next() => {
                     self.obey(&signal).await?;
                     self.records.keep(self.position, self.channels.done()).await?;
@@ -154,11 +159,12 @@ impl<'c> Changes<'c> {
         }
     }
 
-    /// Returns when the next update is due.
-    async fn update_inventory(&mut self) -> Result<Instant, CaptureError> {
+    async fn update_inventory(&mut self) -> Result<(), CaptureError> {
         partitions::check_statistics(self.session, self.settings).await?;
         inventory::update(self.session, self.settings, self.position).await?;
-        Ok(Instant::now() + inventory::INTERVAL)
+        self.altered.check(self.session, self.settings, self.position).await?;
+        self.inventory_at = Instant::now() + inventory::INTERVAL;
+        Ok(())
     }
 
     /// Reads the transactions before a position, without confirming them.
@@ -263,7 +269,7 @@ impl<'c> Changes<'c> {
         self.is_in_transaction = true;
         self.unawaited = Some(xid);
         self.new_keys = NewKeys::of_transaction(xid);
-        if self.settings.common.signals.is_read_only {
+        if self.snapshots.uses_positions() {
             self.last.streamed.add(xid);
         }
         self.is_old = self.resume.begin(xid, commit);
@@ -328,15 +334,15 @@ impl<'c> Changes<'c> {
         self.types.learn(self.session, &ids).await?;
         let mut declaration = Declaration::read_changed(self.session, relation).await?;
         let previous = self.tables.get(&relation.id).and_then(Option::as_ref);
+        if !self.is_old {
+            self.altered.compare(&id, relation, &declaration, self.settings)?;
+        }
+        if previous.is_some_and(|previous| previous.relation.columns != relation.columns) {
+            self.inventory_at = Instant::now();
+        }
         key::rewind(&mut declaration, relation, previous.map(|previous| &previous.declaration));
         let names = relation.columns.iter().map(|column| column.name.as_str());
         declaration.check_generated(&id, relation, self.settings)?;
-        for declared in declaration.columns.iter().filter(|declared| declared.default.is_some()) {
-            let has = |relation: &Relation| relation.columns.iter().any(|column| column.name == declared.column.name);
-            if previous.is_some_and(|previous| !has(&previous.relation)) && has(relation) {
-                filled_column(&id, &declared.column.name);
-            }
-        }
         let has_custom_key = !self.settings.common.keys.places(&id, names)?.is_empty();
         if !has_custom_key
             && !relation.has_default_identity
@@ -525,8 +531,14 @@ impl<'c> Changes<'c> {
 
     /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
     async fn continue_snapshot(&mut self) -> Result<(), CaptureError> {
-        if self.settings.common.signals.is_read_only && self.is_in_transaction {
+        if self.snapshots.uses_positions() && self.is_in_transaction {
             return Ok(());
+        }
+        for id in self.altered.take(self.idle.max(self.position.lsn), self.position) {
+            if self.records.catch_up.is_none() && self.settings.common.repeats_snapshot(&id, self.settings.snapshot)? {
+                self.snapshots.repeat(&id);
+                self.position.snapshots = self.snapshots.progress();
+            }
         }
         if self.snapshots.is_due() {
             self.read_chunk().await?;

@@ -70,6 +70,11 @@ impl Inventory {
         Some(Self { newest, checksum, tables, stored: stored.to_owned() })
     }
 
+    /// The tables with their OIDs.
+    pub(super) fn tables(&self) -> impl Iterator<Item = (TableId, u32)> {
+        self.tables.iter().flat_map(entries).map(|(id, (oid, _))| (id, oid))
+    }
+
     /// The tables that have changed since, each with its warning. `None` if some have, but their names are unknown.
     fn changes(&self, now: &Tables) -> Option<Vec<(TableId, Warning)>> {
         let Some(before) = &self.tables else { return (checksum(now, self.newest) == self.checksum).then(Vec::new) };

@@ -15,6 +15,7 @@
 //! * `chunks` reads tables for incremental snapshots.
 
 mod address;
+mod altered;
 mod capture;
 mod changes;
 mod chunks;

@@ -8,6 +8,7 @@ use ottla_schemas::json::Json;
 use super::super::records;
 use super::super::signals::Progress;
 use super::super::transactions::Transaction;
+use super::altered::Definitions;
 use super::inventory::Inventory;
 use super::lsn::Lsn;
 
@@ -25,6 +26,7 @@ const SNAPSHOT_COMPLETED: &str = "snapshot_completed";
 /// Debezium does not write these members, and ignores them.
 const LAST_COMMIT: &str = "last_commit";
 const INVENTORY: &str = "captured_tables";
+const DEFINITIONS: &str = "table_definitions";
 
 /// Identifies the last transaction that the slot has delivered, so that a restored database can be detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -115,6 +117,7 @@ pub(super) struct Position {
     pub(super) snapshots: Arc<Progress>,
     pub(super) last_commit: Option<LastCommit>,
     pub(super) inventory: Option<Arc<Inventory>>,
+    pub(super) definitions: Option<Arc<Definitions>>,
 }
 
 impl Position {
@@ -177,6 +180,7 @@ impl Position {
             snapshots: Arc::new(Progress::load(offset)),
             last_commit: offset.get(LAST_COMMIT).and_then(Json::as_str).and_then(LastCommit::parse),
             inventory: offset.get(INVENTORY).and_then(Json::as_str).and_then(Inventory::parse).map(Arc::new),
+            definitions: offset.get(DEFINITIONS).and_then(Json::as_str).and_then(Definitions::parse).map(Arc::new),
         })
     }
 }
@@ -205,6 +209,9 @@ impl records::Position for Position {
         }
         if let Some(inventory) = self.inventory.as_ref().filter(|_| self.phase != Phase::Snapshot) {
             put(INVENTORY, Json::String(inventory.stored.clone()));
+        }
+        if let Some(definitions) = self.definitions.as_ref().filter(|_| self.phase != Phase::Snapshot) {
+            put(DEFINITIONS, Json::String(definitions.stored.clone()));
         }
         if self.events > 0 {
             put(EVENTS, number(self.events));

@@ -7,6 +7,7 @@ use super::super::names::TableId;
 use super::super::records::Records;
 use super::super::signals::Request;
 use super::super::snapshot::{Marked, Rows, reads, select};
+use super::altered::Catalog;
 use super::decode::{Cell, RelationColumn, Tuple};
 use super::error::CaptureError;
 use super::inventory;
@@ -39,6 +40,7 @@ pub(super) async fn take(
     if let Some(exported) = exported {
         position.last_commit = Some(LastCommit { lsn: exported.start, ..restore::origin(session, settings).await? });
         inventory::update(session, settings, &mut position).await?;
+        Catalog::read(session, settings, &position).await?.store(&mut position);
     }
     let ids = captured(session, settings).await?;
     let ids = try_filter(ids, |id| reads(&settings.common, id))?;

@@ -7,8 +7,9 @@
 //! ```
 //! The next chunk is read when the stream has passed the last one. The progress is a part of each offset.
 //!
-//! With `read.only`, the watermarks are log positions. The low one is the position of the stream: a chunk is read only
-//! when queries see all that the stream has delivered. The high one is the end of the log after the query.
+//! With `read.only` or without a signal table, the watermarks are log positions. The low one is the position of the
+//! stream: a chunk is read only when queries see all that the stream has delivered. The high one is the end of the log
+//! after the query.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -30,6 +31,8 @@ use super::window::{ChunkRow, Window};
 use crate::selection::try_filter;
 use crate::warnings;
 
+/// Takes the place of a signal's ID in the snapshot of an altered table.
+const ALTERED: &str = "alter-table";
 /// How long a watermark may take to appear in the stream.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How often, and at what interval, a read-only snapshot checks for visibility while it holds up the stream.
@@ -90,6 +93,8 @@ pub(crate) enum Step {
 #[derive(Debug)]
 pub(crate) struct Snapshots<T> {
     settings: SignalSettings,
+    /// Whether watermarks are log positions instead of rows of the signal table.
+    uses_positions: bool,
     progress: Arc<Progress>,
     /// The name of the present chunk, with which its watermarks begin.
     chunk: Option<String>,
@@ -104,9 +109,10 @@ pub(crate) struct Snapshots<T> {
 }
 
 impl<T> Snapshots<T> {
-    /// Goes on with stored progress.
-    pub(crate) fn new(settings: &SignalSettings, progress: &Arc<Progress>) -> Self {
+    /// Goes on with stored progress. `has_positions`: the server tells which log positions its queries see.
+    pub(crate) fn new(settings: &SignalSettings, progress: &Arc<Progress>, has_positions: bool) -> Self {
         Self {
+            uses_positions: has_positions && (settings.is_read_only || settings.table.is_none()),
             settings: settings.clone(),
             is_due: !progress.tables.is_empty(),
             progress: Arc::clone(progress),
@@ -116,6 +122,15 @@ impl<T> Snapshots<T> {
             due_at: Instant::now(),
             closed_at: Instant::now(),
         }
+    }
+
+    pub(crate) fn uses_positions(&self) -> bool {
+        self.uses_positions
+    }
+
+    /// Whether there are watermarks of either kind.
+    pub(crate) fn is_possible(&self) -> bool {
+        self.uses_positions || self.settings.table.is_some()
     }
 
     /// The progress that offsets have from now on.
@@ -142,7 +157,7 @@ impl<T> Snapshots<T> {
 
     /// Whether a read-only chunk waits for the stream to reach its high watermark, which the caller keeps.
     pub(crate) fn awaits_position(&self) -> bool {
-        self.settings.is_read_only && self.table.is_some()
+        self.uses_positions && self.table.is_some()
     }
 
     /// The signal that a change of the signal table is.
@@ -203,10 +218,16 @@ impl<T> Snapshots<T> {
         Ok(Step::Done)
     }
 
+    /// Reads all rows of an altered table. A snapshot of it that has begun is replaced.
+    pub(crate) fn repeat(&mut self, id: &TableId) {
+        self.remove(|table| table.id == *id);
+        self.add(ALTERED, std::slice::from_ref(id), &Request::default());
+    }
+
     fn add(&mut self, signal: &str, ids: &[TableId], request: &Request) {
-        if self.settings.table.is_none() && !self.settings.is_read_only {
+        if !self.is_possible() {
             tracing::warn!(
-                "an incremental snapshot requires read.only=true, or signal.data.collection for its watermarks"
+                "an incremental snapshot requires gtid_mode=ON, or signal.data.collection for its watermarks"
             );
             warnings::SNAPSHOT_INCOMPLETE.report("");
             return;
@@ -236,12 +257,16 @@ impl<T> Snapshots<T> {
     }
 
     fn stop(&mut self, names: &[String]) {
-        let progress = Arc::make_mut(&mut self.progress);
-        let first = progress.tables.front().cloned();
-        let all: Vec<TableId> = progress.tables.iter().map(|table| table.id.clone()).collect();
+        let all: Vec<TableId> = self.progress.tables.iter().map(|table| table.id.clone()).collect();
         let stopped: BTreeSet<TableId> =
             if names.is_empty() { all.into_iter().collect() } else { find(names, all).into_iter().collect() };
-        progress.tables.retain(|table| !stopped.contains(&table.id));
+        self.remove(|table| stopped.contains(&table.id));
+    }
+
+    fn remove(&mut self, is_removed: impl Fn(&Wanted) -> bool) {
+        let progress = Arc::make_mut(&mut self.progress);
+        let first = progress.tables.front().cloned();
+        progress.tables.retain(|table| !is_removed(table));
         progress.is_paused &= !progress.tables.is_empty();
         if progress.tables.front() != first.as_ref() {
             (progress.last, progress.maximum) = (None, None);
@@ -263,7 +288,7 @@ impl<T> Snapshots<T> {
 
     /// Reads the next chunk between two watermarks.
     pub(crate) async fn read<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Error> {
-        if self.settings.is_read_only {
+        if self.uses_positions {
             return self.read_when_visible(tables).await;
         }
         self.is_due = false;

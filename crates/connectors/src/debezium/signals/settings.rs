@@ -25,7 +25,7 @@ pub(crate) struct SignalSettings {
     pub(super) chunk_size: usize,
     /// Whether the end of a chunk deletes the watermark before it.
     pub(super) deletes: bool,
-    /// Whether watermarks are log positions instead of rows of the signal table.
+    /// Whether the signal table gets no watermarks.
     pub(crate) is_read_only: bool,
 }
 

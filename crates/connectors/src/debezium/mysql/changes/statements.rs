@@ -6,7 +6,6 @@ use mysql_async::binlog::events::{ExecuteLoadQueryEvent, QueryEvent};
 
 use super::super::super::names::TableId;
 use super::super::super::shape::{Change, Operation};
-use super::super::cascades;
 use super::super::ddl::Ddl;
 use super::super::declaration::Declaration;
 use super::super::error::CaptureError;
@@ -14,6 +13,7 @@ use super::super::statement::{Statement, decode};
 use super::super::table::Table;
 use super::super::unlogged::{Unlogged, warn_of_ddl};
 use super::super::zone::convert_defaults;
+use super::super::{altered, cascades};
 use super::Changes;
 use crate::warnings;
 
@@ -70,7 +70,11 @@ impl Changes<'_> {
     /// Applies a statement to the table definitions.
     async fn define(&mut self, database: &str, sql: &str, ddl: Ddl) -> Result<(), CaptureError> {
         self.unlogged = Unlogged::default();
+        let altered = altered::table(&ddl, self.known.tables(), self.settings)?;
         let told = self.known.run(ddl, (database, sql), &self.tracker.after()).await?;
+        if let Some(id) = altered.filter(|_| self.records.catch_up.is_none()) {
+            self.repeat_snapshot(id).await?;
+        }
         // The rows of CREATE TABLE ... SELECT follow.
         if self.tracker.is_open {
             return Ok(());

@@ -22,6 +22,7 @@ pub(in super::super) struct Definition {
     pub(in super::super) place: Place,
     pub(in super::super) is_primary: bool,
     pub(in super::super) is_unique: bool,
+    pub(in super::super) is_generated: bool,
     /// Whether the table keeps earlier values of the column (`WITH SYSTEM VERSIONING`).
     pub(in super::super) is_versioned: bool,
     /// Whether the column has the time since which a row of such a table is valid.
@@ -84,6 +85,8 @@ fn attribute(cursor: &mut Cursor<'_>, definition: &mut Definition) -> Option<()>
         definition.is_versioned = true;
     } else if cursor.take("ROW START") {
         definition.is_row_start = true;
+    } else if cursor.take("AS") {
+        definition.is_generated = true;
     } else if cursor.take("FIRST") {
         definition.place = Place::First;
     } else if cursor.take("AFTER") {

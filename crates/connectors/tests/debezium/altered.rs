@@ -1,0 +1,104 @@
+//! DDL that changes existing rows is followed by a snapshot of the table, and other DDL is not.
+
+use ottla_env::task::Runtime;
+use serde_json::{Value, json};
+
+use super::stream::Stream;
+use super::warnings::has_warned;
+use crate::systems::mysql::{Make, Mysql};
+use crate::systems::postgres::Postgres;
+
+const SETTING: &str = "snapshot.altered.tables";
+
+/// Runs each statement while the task is stopped, and compares the row of the snapshot that follows.
+async fn expect_snapshots(stream: &mut Stream, run: impl Fn(&str), cases: &[(&str, Value)]) {
+    for (statement, row) in cases {
+        stream.stop().await;
+        run(statement);
+        assert_eq!(stream.expect("r1").await[0].value["after"], *row, "{statement}");
+        expect_only_changes(stream, &run).await;
+    }
+}
+
+async fn expect_only_changes(stream: &mut Stream, run: impl Fn(&str)) {
+    for _ in 0..2 {
+        run("INSERT INTO t (id) VALUES (2); DELETE FROM t WHERE id = 2");
+        stream.expect("c2 d2").await;
+    }
+}
+
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn postgresql_reads_altered_rows_again() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(postgres) = Postgres::start().await else { return };
+        let run = |sql: &str| postgres.run(sql);
+        run("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t (id int PRIMARY KEY, a int, b int, s varchar(5), e mood, x int);
+             INSERT INTO t VALUES (1, 1, 2, 's', 'ok', 0); ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC");
+        let mut stream = Stream::of_postgres(&postgres);
+        stream.unset(SETTING).await;
+        stream.set("column.exclude.list", r"public\.t\.x").await;
+        stream.expect("r1").await;
+        for harmless in [
+            "VACUUM FULL t",
+            "ALTER TABLE t ADD n int, ALTER a SET DEFAULT 5, ALTER s TYPE text; ALTER TYPE mood ADD VALUE 'bad' BEFORE 'ok'",
+            "ALTER TABLE t ALTER x TYPE bigint; ALTER TABLE t DROP x",
+        ] {
+            stream.stop().await;
+            run(harmless);
+            expect_only_changes(&mut stream, run).await;
+        }
+        let row = |a: Value, b: i32, e: &str| json!({ "id": 1, "a": a, "b": b, "s": "s", "e": e, "n": null });
+        let mut filled = row(Value::Null, 10, "fine");
+        filled["d"] = json!(7);
+        let cases = [
+            ("ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b", row(json!(2), 1, "ok")),
+            ("ALTER TABLE t ALTER b TYPE int USING b * 10", row(json!(2), 10, "ok")),
+            ("ALTER TABLE t DROP a, ADD a int", row(Value::Null, 10, "ok")),
+            ("ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'", row(Value::Null, 10, "fine")),
+            ("ALTER TABLE t ADD d int DEFAULT 7; ALTER TABLE t ALTER d DROP DEFAULT", filled),
+        ];
+        expect_snapshots(&mut stream, run, &cases).await;
+
+        // The snapshot follows the change that was logged before the statement.
+        stream.stop().await;
+        run("UPDATE t SET b = 3");
+        run("ALTER TABLE t ALTER b TYPE int USING b + 1");
+        assert_eq!(stream.expect("u1 r1").await[1].value["after"]["b"], 4);
+        // Only the log shows these names.
+        run("BEGIN; ALTER TABLE t RENAME b TO c; UPDATE t SET c = 5; ALTER TABLE t RENAME c TO b; COMMIT");
+        assert_eq!(stream.expect("u1 r1").await[1].value["after"]["b"], 5);
+        run("BEGIN; CREATE TABLE t1 (id int PRIMARY KEY); INSERT INTO t1 VALUES (8); ALTER TABLE t1 ADD v int DEFAULT 6; COMMIT");
+        assert_eq!(stream.expect("c8 r8").await[1].value["after"]["v"], 6);
+
+        stream.set("snapshot.mode", "no_data").await;
+        run("ALTER TABLE t DROP d");
+        expect_only_changes(&mut stream, run).await;
+        assert!(has_warned("public.t", "altered column"));
+    });
+}
+
+fn mysql_reads_altered_rows_again(make: Make) {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(mysql) = Mysql::start(make).await else { return };
+        let run = |sql: &str| mysql.run(sql);
+        run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, s VARCHAR(5)); INSERT INTO t VALUES (1, 1, 2, 's')");
+        let mut stream = Stream::of_mysql(&mysql);
+        stream.unset(SETTING).await;
+        stream.expect("r1").await;
+        run("ALTER TABLE t ADD n INT, MODIFY s VARCHAR(9) COMMENT 'text', ALTER a SET DEFAULT 5, ADD INDEX (b)");
+        expect_only_changes(&mut stream, run).await;
+        let row = |a: Value, n: Value| json!({ "id": 1, "a": a, "b": 1, "s": "s", "n": n });
+        let cases = [
+            ("ALTER TABLE t CHANGE a b INT, CHANGE b a INT", row(json!(2), Value::Null)),
+            ("ALTER TABLE t DROP a, ADD a INT", row(Value::Null, Value::Null)),
+            ("ALTER TABLE t DROP n, ADD n INT DEFAULT 7", row(Value::Null, json!(7))),
+            ("ALTER TABLE t MODIFY n TEXT", row(Value::Null, json!("7"))),
+        ];
+        expect_snapshots(&mut stream, run, &cases).await;
+        run("ALTER TABLE t ADD g INT AS (id + 2) STORED");
+        assert_eq!(stream.expect("r1").await[0].value["after"]["g"], 3);
+    });
+}
+
+with_both!(mysql_reads_altered_rows_again, mariadb_repeats_the_snapshot, mysql_repeats_the_snapshot);
