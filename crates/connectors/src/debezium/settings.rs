@@ -101,9 +101,8 @@ pub(crate) struct Common {
     /// Queries by the names of their tables.
     pub(crate) snapshot_selects: Vec<(String, String)>,
     pub(crate) snapshot_delay: Duration,
+    /// Never with an outbox, whose messages a snapshot would send again.
     snapshots_altered: bool,
-    /// Whether records are messages instead of rows, so that a snapshot would send them again.
-    is_outbox: bool,
     pub(crate) max_batch: usize,
     /// The headers of all records.
     pub(crate) headers: Vec<Header>,
@@ -180,8 +179,7 @@ impl Common {
             snapshot_tables: patterns(config, &p::SNAPSHOT_TABLES)?,
             snapshot_selects: selects.collect(),
             snapshot_delay: duration(config, &p::SNAPSHOT_DELAY)?,
-            snapshots_altered: config.boolean(&p::SNAPSHOT_ALTERED)?,
-            is_outbox: is_outbox(config),
+            snapshots_altered: config.boolean(&p::SNAPSHOT_ALTERED)? && !is_outbox(config),
             max_batch: usize::try_from(config.int(&p::MAX_BATCH)?).unwrap_or(1).max(1),
             headers,
             placeholder: placeholder(&config.string(&p::PLACEHOLDER)?).ok_or_else(|| {
@@ -206,7 +204,7 @@ impl Common {
 
     /// Whether a table gets a new snapshot after DDL has changed its rows. Warns if its copies stay outdated.
     pub(crate) fn repeats_snapshot(&self, id: &TableId, mode: SnapshotMode) -> Result<bool, DataError> {
-        if self.is_outbox || self.signals.is_table(id) {
+        if self.signals.is_table(id) {
             return Ok(false);
         }
         let repeats = self.snapshots_altered && mode != SnapshotMode::Never && self.snapshots_all_rows(id)?;

@@ -198,6 +198,12 @@ impl Shape {
         self.is_in_snapshot
     }
 
+    /// Whether a change is an update that has no event, because it leaves all columns of the records as they were.
+    pub(crate) fn skips_unchanged(&self, common: &Common, change: &Change) -> bool {
+        let (true, Change::Update(Some(before), after)) = (common.skips_unchanged, change) else { return false };
+        self.key(before) == self.key(after) && self.value(before.clone()) == self.value(after.clone())
+    }
+
     /// The part of a change that a later initial snapshot does not reveal.
     pub(crate) fn missed_by_snapshot(&self, change: Change) -> Option<Change> {
         match change {
@@ -239,9 +245,12 @@ impl Shape {
         now_ms: i64,
         mut fields: impl FnMut() -> (Value, Value),
     ) -> Vec<Record> {
+        if self.skips_unchanged(common, &change) {
+            return Vec::new();
+        }
         let mut records = Vec::with_capacity(1);
         for event in self.events(change).into_iter().flatten() {
-            if common.skips(event.operation) || (common.skips_unchanged && event.is_unchanged()) {
+            if common.skips(event.operation) {
                 continue;
             }
             let is_delete = event.operation == Operation::Delete;
@@ -301,13 +310,6 @@ impl Shape {
             timestamp_ms: None,
             headers,
         }
-    }
-}
-
-impl Event {
-    /// Whether an update has left all columns as they were that records have.
-    fn is_unchanged(&self) -> bool {
-        self.operation == Operation::Update && self.before == self.after
     }
 }
 

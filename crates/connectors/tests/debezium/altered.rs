@@ -1,5 +1,8 @@
 //! DDL that changes existing rows is followed by a snapshot of the table, and other DDL is not.
 
+use std::io::{Read as _, Write as _};
+use std::process::{Child, Command, Stdio};
+
 use ottla_env::task::Runtime;
 use serde_json::{Value, json};
 
@@ -7,6 +10,25 @@ use super::stream::Stream;
 use super::warnings::has_warned;
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
+
+/// A session that holds a lock until it is dropped.
+struct Lock(Child);
+
+impl Lock {
+    fn take(mut client: Command, statements: &str) -> Self {
+        let mut child = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        writeln!(child.stdin.as_ref().unwrap(), "{statements}; SELECT 1;").unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        Self(child)
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // This closes its input.
+        let _ = self.0.wait();
+    }
+}
 
 const SETTING: &str = "snapshot.altered.tables";
 
@@ -60,6 +82,25 @@ fn postgresql_reads_altered_rows_again() {
         ];
         expect_snapshots(&mut stream, run, &cases).await;
 
+        // It waits for a lock without holding up the stream.
+        stream.stop().await;
+        run("CREATE TABLE t2 (id int PRIMARY KEY); ALTER TABLE t ALTER d TYPE bigint");
+        let lock = Lock::take(postgres.client(), "BEGIN; LOCK TABLE t");
+        for _ in 0..2 {
+            run("INSERT INTO t2 VALUES (3); DELETE FROM t2");
+            stream.expect("c3 d3").await;
+        }
+        drop(lock);
+        stream.expect("r1").await;
+        expect_only_changes(&mut stream, run).await;
+        stream.stop().await;
+        run("ALTER TABLE t ADD f int DEFAULT 1");
+        stream.expect("r1").await;
+        expect_only_changes(&mut stream, run).await;
+        stream.stop().await;
+        run("VACUUM FULL t");
+        expect_only_changes(&mut stream, run).await;
+
         // The snapshot follows the change that was logged before the statement.
         stream.stop().await;
         run("UPDATE t SET b = 3");
@@ -70,6 +111,21 @@ fn postgresql_reads_altered_rows_again() {
         assert_eq!(stream.expect("u1 r1").await[1].value["after"]["b"], 5);
         run("BEGIN; CREATE TABLE t1 (id int PRIMARY KEY); INSERT INTO t1 VALUES (8); ALTER TABLE t1 ADD v int DEFAULT 6; COMMIT");
         assert_eq!(stream.expect("c8 r8").await[1].value["after"]["v"], 6);
+
+        // Only the name under which changes are published gets a snapshot.
+        run("CREATE TABLE t3 (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE t4 PARTITION OF t3 DEFAULT;
+             INSERT INTO t3 VALUES (9)");
+        stream.expect("c9").await;
+        for (via_root, table) in [(false, "t4"), (true, "t3")] {
+            for statement in [format!("ALTER PUBLICATION dbz_publication SET (publish_via_partition_root = {via_root})"), format!("ALTER TABLE t3 ADD {table} int DEFAULT 1")] {
+                stream.stop().await;
+                run(&statement);
+                if statement.contains("ADD") {
+                    assert_eq!(stream.expect("r9").await[0].value["source"]["table"], table);
+                }
+                expect_only_changes(&mut stream, run).await;
+            }
+        }
 
         stream.set("snapshot.mode", "no_data").await;
         run("ALTER TABLE t DROP d");
@@ -86,7 +142,7 @@ fn mysql_reads_altered_rows_again(make: Make) {
         let mut stream = Stream::of_mysql(&mysql);
         stream.unset(SETTING).await;
         stream.expect("r1").await;
-        run("ALTER TABLE t ADD n INT, MODIFY s VARCHAR(9) COMMENT 'text', ALTER a SET DEFAULT 5, ADD INDEX (b)");
+        run("ALTER TABLE t ADD n INT, MODIFY s VARCHAR(9) COMMENT 'text', ALTER a SET DEFAULT 5, ADD INDEX (b); ALTER TABLE t MODIFY s TEXT");
         expect_only_changes(&mut stream, run).await;
         let row = |a: Value, n: Value| json!({ "id": 1, "a": a, "b": 1, "s": "s", "n": n });
         let cases = [
@@ -96,7 +152,8 @@ fn mysql_reads_altered_rows_again(make: Make) {
             ("ALTER TABLE t MODIFY n TEXT", row(Value::Null, json!("7"))),
         ];
         expect_snapshots(&mut stream, run, &cases).await;
-        run("ALTER TABLE t ADD g INT AS (id + 2) STORED");
+        stream.stop().await;
+        run("ALTER TABLE t ADD h INT NOT NULL DEFAULT 0; ALTER TABLE t ADD g INT AS (id + 2) STORED");
         assert_eq!(stream.expect("r1").await[0].value["after"]["g"], 3);
     });
 }

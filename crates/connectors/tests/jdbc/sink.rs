@@ -551,3 +551,34 @@ async fn keeps_similar_keys_apart(target: &Target<'_>) {
     assert!(error.to_string().contains("no unique index"), "{error}");
     target.has(1, "split");
 }
+
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn the_results_of_sql_get_lowercase_columns_in_postgresql() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(postgres) = Postgres::start().await else { return };
+        let (url, run) = (postgres.url(), |sql: &str| postgres.run(sql));
+        let target = Target::new(&url, &postgres.login(), &run);
+        let result = |table: &str, schema: &str| {
+            let fields = [("ID", "int64", json!(1)), ("TOTAL", "int64", json!(2)), ("Mixed", "int64", json!(3))];
+            let [key, value] = [&fields[..1], &fields[1..]].map(|fields| {
+                let mut data = data(fields);
+                std::sync::Arc::make_mut(data.schema.as_mut().unwrap()).name = Some(schema.to_owned());
+                data
+            });
+            vec![record(table, key, value)]
+        };
+        let of_sql = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
+        run(r#"CREATE TABLE existing ("ID" bigint PRIMARY KEY, "TOTAL" bigint, "Mixed" bigint)"#);
+        let (lower, upper) = ("id = 1 AND total = 2", r#""ID" = 1 AND "TOTAL" = 2"#);
+        for (table, schema, own, columns) in [
+            ("created", of_sql, &[CREATE][..], lower),
+            ("existing", of_sql, &[], upper),
+            ("quoted", of_sql, &[CREATE, ("quote.sql.identifiers", "always")], upper),
+            ("other", "shop.Order", &[CREATE], upper),
+        ] {
+            put(&mut target.sink(own), result(table, schema)).await.unwrap();
+            target.has(1, &format!(r#"{table} WHERE {columns} AND "Mixed" = 3"#));
+        }
+    });
+}

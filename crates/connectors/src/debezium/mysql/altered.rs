@@ -2,11 +2,14 @@
 
 use ottla_connect_api::DataError;
 
+use super::super::mapping::SourceType;
 use super::super::names::TableId;
 use super::ddl::{Alteration, Ddl};
 use super::kind::Kind;
 use super::settings::Settings;
 use super::tables::{Column, Layout, Tables};
+
+const BINARY: &str = "binary";
 
 /// The captured table whose rows a statement changes. `tables` is the state before it.
 pub(super) fn table(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Result<Option<TableId>, DataError> {
@@ -40,6 +43,7 @@ fn changes_rows(
         Alteration::Rename(name, new) => is_captured(name)? || is_captured(new)?,
         Alteration::Drop(name) => old(name).is_some() && is_captured(name)?,
         Alteration::IfExists(name, alteration) => old(name).is_some() && changes_rows(alteration, layout, is_captured)?,
+        Alteration::Convert(charset) => charset.as_deref() == Some(BINARY),
         _ => false,
     })
 }
@@ -49,8 +53,16 @@ fn keeps_values(old: &Column, new: &Column) -> bool {
     let ((old_kind, old_type), (new_kind, new_type)) = (Kind::parse(&old.kind), Kind::parse(&new.kind));
     let holds_all = match (&old_kind, &new_kind) {
         (Kind::Enum(old), Kind::Enum(new)) | (Kind::Set(old), Kind::Set(new)) => new.starts_with(old),
-        (Kind::Text, Kind::Text) => old_type.name == new_type.name && old_type.length <= new_type.length,
+        (Kind::Text, Kind::Text) => {
+            new.charset.as_deref() != Some(BINARY) && text_size(&old_type) <= text_size(&new_type)
+        }
         _ => old_kind == new_kind,
     };
     holds_all && old.name == new.name && old.is_required >= new.is_required && old.is_numbered >= new.is_numbered
+}
+
+/// Orders the types of text, so that a greater one holds all values of a smaller one.
+fn text_size(SourceType { name, length, .. }: &SourceType) -> (Option<usize>, Option<i32>) {
+    let sizes = ["char", "varchar", "text", "mediumtext", "longtext"];
+    (sizes.iter().position(|size| name.eq_ignore_ascii_case(size)), *length)
 }

@@ -392,7 +392,9 @@ impl<'c> Changes<'c> {
                 // The record of the signal has the position after it.
                 self.obey(&signal).await?;
             }
-            self.snapshots.pass(&table.id, &table.shape, &change);
+            if !table.shape.skips_unchanged(&self.settings.common, &change) {
+                self.snapshots.pass(&table.id, &table.shape, &change);
+            }
             let from = self.tracker.position();
             self.tracker.change(|position| position.row = number + 1);
             let mut to = self.tracker.position();

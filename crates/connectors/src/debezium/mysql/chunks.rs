@@ -91,6 +91,18 @@ impl Tables for Chunks<'_> {
         captured(self.connection().await?, settings).await
     }
 
+    async fn lock(&mut self, id: &TableId) -> Result<bool, CaptureError> {
+        const LOCK_WAIT_TIMEOUT: u16 = 1_205;
+        let connection = self.connection().await?;
+        for sql in ["SET SESSION lock_wait_timeout = 1", "START TRANSACTION"] {
+            connection.query_drop(sql).await?;
+        }
+        match connection.query_drop(format!("SELECT 1 FROM {} LIMIT 0", quoted_table(id))).await {
+            Err(mysql_async::Error::Server(error)) if error.code == LOCK_WAIT_TIMEOUT => Ok(false),
+            outcome => Ok(outcome.map(|()| true)?),
+        }
+    }
+
     async fn describe(
         &mut self,
         id: &TableId,

@@ -31,15 +31,33 @@ impl Changes<'_> {
     }
 
     /// Reads a table again after `ALTER TABLE`. The offset does not pass the statement before it has the snapshot.
-    pub(super) async fn repeat_snapshot(&mut self, id: TableId) -> Result<(), CaptureError> {
-        if self.known.tables().get(&id).is_none_or(|layout| layout.key().is_empty()) {
+    pub(super) fn repeat_snapshot(&mut self, id: &TableId) -> Result<(), CaptureError> {
+        if self.known.tables().get(id).is_none_or(|layout| layout.key().is_empty()) {
             warnings::TABLE_ALTERED.report_and_log(&id.to_string());
-        } else if self.settings.common.repeats_snapshot(&id, self.settings.snapshot)? {
-            if !self.snapshots.is_possible() {
-                return self.take_step(Step::ReadAlone(vec![id], Request::default())).await;
-            }
-            self.snapshots.repeat(&id);
+        } else if self.settings.common.repeats_snapshot(id, self.settings.snapshot)? {
+            self.snapshots.repeat(id);
             self.note();
+        }
+        Ok(())
+    }
+
+    /// Takes the blocking snapshot of an altered table once the stream has caught up, so that one snapshot follows
+    /// several statements, and few older changes follow it.
+    async fn read_altered(&mut self) -> Result<(), CaptureError> {
+        while let Some(id) = self.snapshots.blocking().filter(|_| self.tracker.is_between_transactions()).cloned() {
+            let high = match self.watermark.take() {
+                Some(high) => high,
+                None => Watermark::high(&mut self.server.connect().await?, self.server, self.tracker).await?,
+            };
+            if !high.is_reached(self.server, self.tracker) {
+                self.watermark = Some(high);
+                break;
+            }
+            self.take_step(Step::ReadAlone(vec![id.clone()], Request::default())).await?;
+            self.snapshots.forget(&id);
+            self.note();
+            let (stored, _) = tokio::sync::oneshot::channel();
+            self.records.keep(&self.tracker.position(), Some(stored)).await?;
         }
         Ok(())
     }
@@ -86,6 +104,7 @@ impl Changes<'_> {
         if self.snapshots.uses_positions() && !self.tracker.is_between_transactions() {
             return Ok(());
         }
+        self.read_altered().await?;
         if self.snapshots.is_due() {
             self.read_chunk().await?;
         }

@@ -3,7 +3,7 @@
 //! Logical replication reports neither the statement nor the rows, so the task compares the catalog with its previous
 //! state. That state is part of the offset, and advances in the same offset that has the snapshots of these tables.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +49,14 @@ fn identity(column: &RelationColumn) -> (&str, u32) {
 /// The digests of a table's columns and labels, and the hashes of its versions and files. See [`Definition`].
 type Summary = (Digest, Digest, u32, u32);
 
+/// The summary of a table whose rows the log has shown to be outdated. No definition matches it.
+const OUTDATED: Summary = ((u16::MAX as usize, 0), (0, 0), 0, 0);
+
+/// The summary of a table of which only the number of columns is known, because it is newer than the last comparison.
+fn of_new_table(columns: usize) -> Summary {
+    ((columns, 0), (0, 0), 0, 0)
+}
+
 /// What determines the values of a table's captured columns, apart from logged changes.
 #[derive(Debug, Default)]
 struct Definition {
@@ -58,7 +66,8 @@ struct Definition {
     filled: usize,
     /// The labels of the columns' enums, in the order of their creation.
     labels: Vec<String>,
-    /// The transaction that last changed each column in any way.
+    /// For each column, the OID of its default, or else the transaction that last changed it. A conversion replaces
+    /// both. `VACUUM FULL` also changes a column that was added with a value, but not its default.
     versions: Vec<String>,
     /// Identifies the files of the table and its partitions.
     files: String,
@@ -72,7 +81,10 @@ impl Definition {
 
     /// Whether a row may differ from its last event. `VACUUM FULL` changes only the files, and `SET DEFAULT` only a
     /// version, but a statement that computes new values changes both.
-    fn changes_rows(&self, (columns, labels, versions, files): Summary) -> bool {
+    fn changes_rows(&self, known @ (columns, labels, versions, files): Summary) -> bool {
+        if known != OUTDATED && known == of_new_table(columns.0) {
+            return self.filled > columns.0;
+        }
         let (_, _, new_versions, new_files) = self.summary();
         let is_rewritten = versions != new_versions && files != new_files;
         is_rewritten
@@ -120,19 +132,30 @@ impl Catalog {
         let tables = position.inventory.iter().flat_map(|inventory| inventory.tables());
         let mut tables: BTreeMap<_, _> = tables.map(|(id, oid)| (oid, (id, Definition::default()))).collect();
         let oids = Vec::from_iter(tables.keys().map(u32::to_string)).join(",");
-        // Only partitions record the value that a new column has in existing rows.
+        // The changes of a partition are published under either its own name or that of an ancestor. Only partitions
+        // record the value that a new column has in existing rows.
         let sql = format!(
-            "WITH RECURSIVE tree (root, relid) AS (SELECT id, id FROM pg_catalog.unnest({}::oid[]) id \
+            "WITH RECURSIVE pub AS (SELECT p.oid AS id, to_jsonb(p)->>'pubviaroot' = 'true' AS via_root \
+             FROM pg_catalog.pg_publication p WHERE pubname = {}), \
+             listed (relid, is_inherited) AS (\
+             SELECT prrelid, false FROM pub JOIN pg_catalog.pg_publication_rel ON prpubid = pub.id \
+             UNION SELECT inhrelid, true FROM listed JOIN pg_catalog.pg_inherits ON inhparent = relid), \
+             tree (root, relid) AS (SELECT c.oid, c.oid FROM pub, pg_catalog.pg_class c WHERE c.oid = ANY({}::oid[]) \
+             AND CASE WHEN via_root THEN NOT relispartition \
+             OR c.oid IN (SELECT relid FROM listed GROUP BY 1 HAVING NOT bool_or(is_inherited)) ELSE relkind = 'r' END \
              UNION ALL SELECT root, inhrelid FROM tree JOIN pg_catalog.pg_inherits ON inhparent = relid \
              JOIN pg_catalog.pg_class c ON c.oid = inhrelid AND relispartition), \
              parts AS (SELECT root, attname, bool_or(atthasmissing) AS filled, sum(relfilenode::bigint) AS files \
              FROM tree JOIN pg_catalog.pg_class c ON c.oid = relid \
              JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum > 0 AND NOT attisdropped GROUP BY 1, 2) \
-             SELECT root, a.attname, atttypid, attnum, a.xmin, filled, files, e.oid, enumlabel FROM parts \
+             SELECT root, a.attname, atttypid, attnum, COALESCE(d.oid::text, a.xmin::text), filled, files, e.oid, \
+             enumlabel FROM parts \
              JOIN pg_catalog.pg_attribute a ON attrelid = root AND a.attname = parts.attname \
+             LEFT JOIN pg_catalog.pg_attrdef d ON adrelid = root AND adnum = attnum \
              JOIN pg_catalog.pg_type t ON t.oid = atttypid \
              LEFT JOIN pg_catalog.pg_enum e ON enumtypid = COALESCE(NULLIF(typelem, 0), NULLIF(typbasetype, 0), t.oid) \
              ORDER BY root, e.oid NULLS FIRST, attnum",
+            escape_literal(&settings.publication),
             escape_literal(&format!("{{{oids}}}"))
         );
         let mut columns: BTreeMap<(u32, usize), (String, String, bool)> = BTreeMap::new();
@@ -166,44 +189,53 @@ impl Catalog {
         Ok(Self(tables))
     }
 
+    /// The tables whose rows have changed since the definitions of a position.
+    fn altered(&self, position: &Position) -> Vec<TableId> {
+        let known = |oid| position.definitions.as_ref()?.tables.get(oid).copied();
+        let altered = self.0.iter().filter(|(oid, (_, now))| known(oid).is_some_and(|known| now.changes_rows(known)));
+        altered.map(|(_, (id, _))| id.clone()).collect()
+    }
+
+    fn summaries(&self) -> impl Iterator<Item = (u32, Summary)> {
+        self.0.iter().map(|(oid, (_, definition))| (*oid, definition.summary()))
+    }
+
     /// Makes these the definitions of a position.
     pub(super) fn store(&self, position: &mut Position) {
-        let tables = self.0.iter().map(|(oid, (_, definition))| (*oid, definition.summary()));
-        position.definitions = Some(Arc::new(Definitions::new(tables.collect())));
+        update(position, false, self.summaries());
     }
 }
 
-/// The altered tables that have no snapshot yet.
-#[derive(Debug, Default)]
-pub(super) struct Altered {
-    oids: BTreeSet<u32>,
-    /// The fewest columns that the log has had for a table since the last comparison, at which it may not have existed.
-    logged: BTreeMap<u32, usize>,
-    /// The catalog in which they were found, and a log position after the statements. A snapshot must not begin before
-    /// the stream has reached it, because an earlier change would replace the row that the snapshot has read.
-    found: Option<(Catalog, Lsn)>,
+/// Sets the definitions of some tables. `keeps_others`: those of the other tables stay.
+fn update(position: &mut Position, keeps_others: bool, tables: impl IntoIterator<Item = (u32, Summary)>) {
+    let known = position.definitions.iter().filter(|_| keeps_others).flat_map(|known| known.tables.clone());
+    position.definitions = Some(Arc::new(Definitions::new(known.chain(tables).collect())));
 }
+
+/// Notes what the log tells of a table. It may have had these columns only between two comparisons of the catalog.
+pub(super) fn note(
+    (id, logged): (&TableId, &Relation),
+    now: &Declaration,
+    settings: &Settings,
+    position: &mut Position,
+) -> Result<(), DataError> {
+    let is_captured = |column: &&RelationColumn| settings.common.columns.has(id, &column.name);
+    let declared = try_filter(now.columns.iter().map(|declared| &declared.column), is_captured)?;
+    let columns = try_filter(&logged.columns, is_captured)?;
+    if !declared.into_iter().map(identity).take(columns.len()).eq(columns.iter().copied().map(identity)) {
+        update(position, true, [(logged.id, OUTDATED)]);
+    } else if position.definitions.as_ref().is_some_and(|known| !known.tables.contains_key(&logged.id)) {
+        update(position, true, [(logged.id, of_new_table(columns.len()))]);
+    }
+    Ok(())
+}
+
+/// A catalog with altered tables, and a log position after their statements. Their snapshots must not begin before the
+/// stream has reached it, because an earlier change would replace the row that a snapshot has read.
+#[derive(Debug, Default)]
+pub(super) struct Altered(Option<(Catalog, Lsn)>);
 
 impl Altered {
-    /// Notes a table if the log describes it with columns that it no longer has. They may have existed only between
-    /// two comparisons of the catalog.
-    pub(super) fn compare(
-        &mut self,
-        id: &TableId,
-        logged: &Relation,
-        now: &Declaration,
-        settings: &Settings,
-    ) -> Result<(), DataError> {
-        let is_captured = |column: &&RelationColumn| settings.common.columns.has(id, &column.name);
-        let declared = try_filter(now.columns.iter().map(|declared| &declared.column), is_captured)?;
-        let columns = try_filter(&logged.columns, is_captured)?;
-        self.logged.entry(logged.id).or_insert(columns.len());
-        if !declared.into_iter().map(identity).take(columns.len()).eq(columns.into_iter().map(identity)) {
-            self.oids.insert(logged.id);
-        }
-        Ok(())
-    }
-
     /// Compares the catalog with the definitions of a position, whose inventory is current.
     pub(super) async fn check(
         &mut self,
@@ -211,33 +243,25 @@ impl Altered {
         settings: &Settings,
         position: &mut Position,
     ) -> Result<(), DataError> {
-        if self.found.is_some() {
+        if self.0.is_some() {
             return Ok(());
         }
         let catalog = Catalog::read(session, settings, position).await?;
-        for (oid, (_, definition)) in &catalog.0 {
-            let known = position.definitions.as_ref().and_then(|known| known.tables.get(oid));
-            let is_filled = self.logged.get(oid).is_some_and(|columns| definition.filled > *columns);
-            if is_filled || known.is_some_and(|known| definition.changes_rows(*known)) {
-                self.oids.insert(*oid);
-            }
-        }
-        if self.oids.is_empty() {
+        if catalog.altered(position).is_empty() {
             catalog.store(position);
-            self.logged.clear();
         } else {
             time::sleep(FLUSH_DELAY).await;
-            self.found = Some((catalog, watermark::high(session).await?));
+            self.0 = Some((catalog, watermark::high(session).await?));
         }
         Ok(())
     }
 
     /// Returns the tables once the stream has read all changes from before their statements.
     pub(super) fn take(&mut self, read: Lsn, position: &mut Position) -> Vec<TableId> {
-        let Some((mut catalog, _)) = self.found.take_if(|(_, after)| read >= *after) else { return Vec::new() };
-        catalog.store(position);
-        self.logged.retain(|oid, _| !self.oids.contains(oid));
-        std::mem::take(&mut self.oids).iter().filter_map(|oid| Some(catalog.0.remove(oid)?.0)).collect()
+        let Some((catalog, _)) = self.0.take_if(|(_, after)| read >= *after) else { return Vec::new() };
+        let altered = catalog.altered(position);
+        update(position, true, catalog.summaries());
+        altered
     }
 }
 

@@ -12,7 +12,7 @@ use super::super::records::{Position as _, Records};
 use super::super::shape::{Change, Operation};
 use super::super::signals::{Channels, Signal, Snapshots, Step, Tables as _};
 use super::super::source::Marker;
-use super::altered::Altered;
+use super::altered::{self, Altered};
 use super::chunks::{Chunks, Last};
 use super::decode::{Cell, Message, Relation, Tuple};
 use super::deferrable::NewKeys;
@@ -335,7 +335,7 @@ impl<'c> Changes<'c> {
         let mut declaration = Declaration::read_changed(self.session, relation).await?;
         let previous = self.tables.get(&relation.id).and_then(Option::as_ref);
         if !self.is_old {
-            self.altered.compare(&id, relation, &declaration, self.settings)?;
+            altered::note((&id, relation), &declaration, self.settings, self.position)?;
         }
         if previous.is_some_and(|previous| previous.relation.columns != relation.columns) {
             self.inventory_at = Instant::now();
@@ -452,7 +452,9 @@ impl<'c> Changes<'c> {
         let before = self.position.clone();
         self.position.advance(kind, lsn);
         let Some((table, change)) = change else { return Ok(()) };
-        self.snapshots.pass(&table.id, &table.shape, &change);
+        if !table.shape.skips_unchanged(&self.settings.common, &change) {
+            self.snapshots.pass(&table.id, &table.shape, &change);
+        }
         let source = |position: &_| self.place.source(position, Some(&table.id));
         let positions = (&before, &mut *self.position);
         let change = (change, absence.header());

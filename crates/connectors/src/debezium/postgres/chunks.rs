@@ -69,6 +69,15 @@ impl Tables for Chunks<'_> {
         Ok(captured(self.session, self.settings).await?)
     }
 
+    async fn lock(&mut self, id: &TableId) -> Result<bool, CaptureError> {
+        // Unlike LOCK TABLE, a query needs only the privilege on one column.
+        let sql = format!("BEGIN; SET LOCAL lock_timeout = 100; SELECT FROM {} LIMIT 0", quoted(id));
+        match self.session.part_classified(&sql).await {
+            Err(error) if !error.is_locked => Err(error.error.into()),
+            outcome => Ok(outcome.is_ok()),
+        }
+    }
+
     async fn describe(
         &mut self,
         id: &TableId,

@@ -36,17 +36,21 @@ impl From<Malformed> for DataError {
     }
 }
 
+const LOCK_NOT_AVAILABLE: &str = "55P03";
+
 /// The error of a command, with its kind.
 #[derive(Debug)]
 pub(super) struct QueryError {
     pub(super) error: DataError,
     /// Whether the command has exceeded a resource or time limit of the server.
     pub(super) exceeds_limit: bool,
+    /// Whether it has waited for `lock_timeout`.
+    pub(super) is_locked: bool,
 }
 
 impl<E: Into<DataError>> From<E> for QueryError {
     fn from(error: E) -> Self {
-        Self { error: error.into(), exceeds_limit: false }
+        Self { error: error.into(), exceeds_limit: false, is_locked: false }
     }
 }
 
@@ -227,7 +231,11 @@ fn query_error(mut body: Reader) -> QueryError {
     // A slot may still be in use by a connection that is ending.
     let is_retriable = is_retriable(&code) || code == IN_USE;
     let error = server_error(is_retriable, format!("{message}{detail} (SQLSTATE {code})"));
-    QueryError { error, exceeds_limit: LIMITS.iter().any(|prefix| code.starts_with(prefix)) }
+    QueryError {
+        error,
+        exceeds_limit: LIMITS.iter().any(|prefix| code.starts_with(prefix)),
+        is_locked: code == LOCK_NOT_AVAILABLE,
+    }
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ pub(super) async fn evidence(
             Ok((found != expected).then(|| format!("its transactions before {until} are not those that were read")))
         }
         // A retry would exceed a limit again.
-        Err(QueryError { error, exceeds_limit: false }) if error.is_retriable() => Err(error),
+        Err(QueryError { error, exceeds_limit: false, .. }) if error.is_retriable() => Err(error),
         Err(QueryError { error, .. }) => {
             tracing::warn!(%error, "cannot verify that the database was not restored since the stored offset");
             warnings::OFFSET_UNVERIFIED.report("");

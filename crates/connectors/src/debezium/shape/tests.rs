@@ -37,7 +37,9 @@ fn a_row_with_another_key_is_deleted_and_created() {
     assert_eq!(created.key.value, Value::Struct(vec![Value::Int32(2)]));
     let same = events(&shape, Change::Update(Some(row("a", 1)), row("b", 1)));
     assert_eq!(same.len(), 1);
-    assert!(!same[0].is_unchanged());
+    let skipping = common(&[("skip.messages.without.change", "true")]);
+    let skips = |after| shape.skips_unchanged(&skipping, &Change::Update(Some(row("a", 1)), after));
+    assert_eq!([row("a", 1), row("b", 1), row("a", 2)].map(skips), [true, false, false]);
 }
 
 #[test]

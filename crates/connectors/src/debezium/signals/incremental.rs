@@ -38,8 +38,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How often, and at what interval, a read-only snapshot checks for visibility while it holds up the stream.
 const VISIBILITY_CHECKS: usize = 20;
 const VISIBILITY_INTERVAL: Duration = Duration::from_millis(10);
-/// How long the stream runs before the next such checks.
-const VISIBILITY_BACKOFF: Duration = Duration::from_secs(2);
+/// How long the stream runs before the next such checks, and before the next attempt to lock a table.
+const BACKOFF: Duration = Duration::from_secs(2);
 
 /// The tables of a database.
 pub(crate) trait Tables: Dialect + Send {
@@ -48,6 +48,9 @@ pub(crate) trait Tables: Dialect + Send {
 
     /// The captured tables.
     fn captured(&mut self) -> impl Future<Output = Result<Vec<TableId>, Self::Error>> + Send;
+
+    /// Begins a transaction, in which no DDL can lock a table. Returns false instead of waiting for one that has.
+    fn lock(&mut self, id: &TableId) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 
     /// Describes a table as it is now. A column may take the place of its key. `None` if there is no such table.
     fn describe(
@@ -129,7 +132,7 @@ impl<T> Snapshots<T> {
     }
 
     /// Whether there are watermarks of either kind.
-    pub(crate) fn is_possible(&self) -> bool {
+    fn is_possible(&self) -> bool {
         self.uses_positions || self.settings.table.is_some()
     }
 
@@ -201,6 +204,12 @@ impl<T> Snapshots<T> {
         };
         tracing::info!(id, kind, data = %signal.data, "processing a signal");
         match action {
+            Action::Read(_) if !self.is_possible() => {
+                tracing::warn!(
+                    "an incremental snapshot requires gtid_mode=ON, or signal.data.collection for its watermarks"
+                );
+                warnings::SNAPSHOT_INCOMPLETE.report("");
+            }
             Action::Read(mut request) => {
                 let ids = find(&request.tables, tables.captured().await?);
                 self.add(id, &request.resolve(ids), &request);
@@ -220,18 +229,22 @@ impl<T> Snapshots<T> {
 
     /// Reads all rows of an altered table. A snapshot of it that has begun is replaced.
     pub(crate) fn repeat(&mut self, id: &TableId) {
-        self.remove(|table| table.id == *id);
+        self.forget(id);
         self.add(ALTERED, std::slice::from_ref(id), &Request::default());
     }
 
+    /// The next altered table, if there are no watermarks with which to read it.
+    pub(crate) fn blocking(&self) -> Option<&TableId> {
+        let is_altered = |table: &&Wanted| table.signal.as_deref() == Some(ALTERED);
+        self.progress.tables.iter().find(is_altered).filter(|_| !self.is_possible()).map(|table| &table.id)
+    }
+
+    /// Ends the snapshots of a table.
+    pub(crate) fn forget(&mut self, id: &TableId) {
+        self.remove(|table| table.id == *id);
+    }
+
     fn add(&mut self, signal: &str, ids: &[TableId], request: &Request) {
-        if !self.is_possible() {
-            tracing::warn!(
-                "an incremental snapshot requires gtid_mode=ON, or signal.data.collection for its watermarks"
-            );
-            warnings::SNAPSHOT_INCOMPLETE.report("");
-            return;
-        }
         let progress = Arc::make_mut(&mut self.progress);
         self.is_due |= progress.tables.is_empty() && !ids.is_empty();
         for id in ids {
@@ -331,14 +344,26 @@ impl<T> Snapshots<T> {
             time::sleep(VISIBILITY_INTERVAL).await;
         }
         tracing::warn!("an incremental snapshot is waiting for an earlier transaction to become visible");
-        self.due_at = Instant::now() + VISIBILITY_BACKOFF;
+        self.due_at = Instant::now() + BACKOFF;
         Ok(())
     }
 
     /// Fills the window from the first table that has rows left.
     async fn fill_next<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Error> {
         while let Some(wanted) = self.progress.tables.front().cloned() {
-            match self.fill(&wanted, tables).await {
+            let filled = match tables.lock(&wanted.id).await {
+                Ok(true) => self.fill(&wanted, tables).await.map(Some),
+                outcome => outcome.map(|_| None),
+            };
+            if filled.as_ref().err().is_none_or(|error| D::refusal(error).is_some()) {
+                tables.execute("ROLLBACK").await?;
+            }
+            let Some(filled) = filled.transpose() else {
+                tracing::info!(table = %wanted.id, "an incremental snapshot is waiting for a lock");
+                (self.is_due, self.due_at) = (true, Instant::now() + BACKOFF);
+                break;
+            };
+            match filled {
                 Ok(Ok(true)) => break,
                 Ok(Ok(false)) => tracing::info!(table = %wanted.id, "finished the incremental snapshot of a table"),
                 Ok(Err(cause)) => skip(&wanted, &cause),

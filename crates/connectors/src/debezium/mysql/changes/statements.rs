@@ -73,7 +73,7 @@ impl Changes<'_> {
         let altered = altered::table(&ddl, self.known.tables(), self.settings)?;
         let told = self.known.run(ddl, (database, sql), &self.tracker.after()).await?;
         if let Some(id) = altered.filter(|_| self.records.catch_up.is_none()) {
-            self.repeat_snapshot(id).await?;
+            self.repeat_snapshot(&id)?;
         }
         // The rows of CREATE TABLE ... SELECT follow.
         if self.tracker.is_open {
