@@ -37,7 +37,9 @@ pub fn is_placeholder(value: &Value) -> bool {
     }
 }
 
-fn integer(value: &Value) -> Option<i64> {
+/// The value of an integer of any size.
+#[must_use]
+pub fn integer(value: &Value) -> Option<i64> {
     match *value {
         Value::Int8(number) => Some(number.into()),
         Value::Int16(number) => Some(number.into()),

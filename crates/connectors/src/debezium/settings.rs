@@ -202,15 +202,18 @@ impl Common {
         Ok(reads(self, id)? && self.snapshot_selects.iter().all(|(table, _)| *table != id.to_string()))
     }
 
-    /// Whether a table gets a new snapshot after DDL has changed its rows. Warns if its copies stay outdated.
+    /// Whether a table gets a new snapshot after DDL has changed its rows.
+    pub(crate) fn snapshots_altered(&self, id: &TableId, mode: SnapshotMode) -> Result<bool, DataError> {
+        let is_allowed = self.snapshots_altered && mode != SnapshotMode::Never && !self.signals.is_table(id);
+        Ok(is_allowed && self.snapshots_all_rows(id)?)
+    }
+
+    /// The same for a table that has been altered. Warns if its copies stay outdated.
     pub(crate) fn repeats_snapshot(&self, id: &TableId, mode: SnapshotMode) -> Result<bool, DataError> {
-        if self.signals.is_table(id) {
-            return Ok(false);
-        }
-        let repeats = self.snapshots_altered && mode != SnapshotMode::Never && self.snapshots_all_rows(id)?;
+        let repeats = self.snapshots_altered(id, mode)?;
         if repeats {
             tracing::info!(table = %id, "a DDL statement has changed the rows of a table; taking a new snapshot");
-        } else {
+        } else if !self.signals.is_table(id) {
             warnings::TABLE_ALTERED.report_and_log(&id.to_string());
         }
         Ok(repeats)

@@ -127,6 +127,14 @@ fn postgresql_reads_altered_rows_again() {
             }
         }
 
+        stream.stop().await;
+        run("ALTER TABLE t ALTER id TYPE bigint");
+        stream.expect("r1").await;
+        expect_only_changes(&mut stream, run).await;
+        stream.stop().await;
+        run("ALTER TABLE t ALTER id TYPE bigint USING id + 100");
+        stream.stops(&["primary key of table public.t,", SETTING]).await;
+
         stream.set("snapshot.mode", "no_data").await;
         run("ALTER TABLE t DROP d");
         expect_only_changes(&mut stream, run).await;

@@ -15,10 +15,8 @@ use serde_json::json;
 use super::super::names::TableId;
 use super::decode::{Relation, RelationColumn};
 use super::lsn::Lsn;
-use super::position::Position;
 use super::session::{Session, text};
 use super::settings::Settings;
-use super::table::Declaration;
 use super::watermark;
 use crate::selection::try_filter;
 
@@ -46,15 +44,16 @@ fn identity(column: &RelationColumn) -> (&str, u32) {
     (&column.name, if column.type_id == VARCHAR { TEXT } else { column.type_id })
 }
 
-/// The digests of a table's columns and labels, and the hashes of its versions and files. See [`Definition`].
-type Summary = (Digest, Digest, u32, u32);
+/// The digests of a table's columns and labels, and the hashes of its versions, of its files, and of the types and
+/// versions of its key. See [`Definition`].
+type Summary = (Digest, Digest, u32, u32, [u32; 2]);
 
 /// The summary of a table whose rows the log has shown to be outdated. No definition matches it.
-const OUTDATED: Summary = ((u16::MAX as usize, 0), (0, 0), 0, 0);
+const OUTDATED: Summary = ((u16::MAX as usize, 0), (0, 0), 0, 0, [0; 2]);
 
 /// The summary of a table of which only the number of columns is known, because it is newer than the last comparison.
 fn of_new_table(columns: usize) -> Summary {
-    ((columns, 0), (0, 0), 0, 0)
+    ((columns, 0), (0, 0), 0, 0, [0; 2])
 }
 
 /// What determines the values of a table's captured columns, apart from logged changes.
@@ -71,26 +70,40 @@ struct Definition {
     versions: Vec<String>,
     /// Identifies the files of the table and its partitions.
     files: String,
+    /// The types and the versions of the columns in the primary key.
+    key: [Vec<String>; 2],
 }
 
 impl Definition {
     fn summary(&self) -> Summary {
         let files = digest(std::slice::from_ref(&self.files));
-        (digest(&self.columns), digest(&self.labels), digest(&self.versions).1, files.1)
+        (
+            digest(&self.columns),
+            digest(&self.labels),
+            digest(&self.versions).1,
+            files.1,
+            self.key.each_ref().map(|all| digest(all).1),
+        )
     }
 
     /// Whether a row may differ from its last event. `VACUUM FULL` changes only the files, and `SET DEFAULT` only a
     /// version, but a statement that computes new values changes both.
-    fn changes_rows(&self, known @ (columns, labels, versions, files): Summary) -> bool {
+    fn changes_rows(&self, known @ (columns, labels, versions, files, _): Summary) -> bool {
         if known != OUTDATED && known == of_new_table(columns.0) {
             return self.filled > columns.0;
         }
-        let (_, _, new_versions, new_files) = self.summary();
+        let (_, _, new_versions, new_files, _) = self.summary();
         let is_rewritten = versions != new_versions && files != new_files;
         is_rewritten
             || self.filled > columns.0
             || !begins_with(&self.columns, columns)
             || !begins_with(&self.labels, labels)
+    }
+
+    /// Whether the key was converted to its own type, which only makes sense with new values.
+    fn changes_keys(&self, (.., files, [types, versions]): Summary) -> bool {
+        let (.., new_files, [new_types, new_versions]) = self.summary();
+        !self.key[0].is_empty() && types == new_types && versions != new_versions && files != new_files
     }
 }
 
@@ -118,7 +131,10 @@ impl Definitions {
     }
 }
 
-/// The tables of a position's inventory, as the catalog has them.
+/// The definitions in an offset.
+pub(super) type Stored = Option<Arc<Definitions>>;
+
+/// The captured tables, as the catalog has them.
 #[derive(Debug)]
 pub(super) struct Catalog(BTreeMap<u32, (TableId, Definition)>);
 
@@ -127,10 +143,10 @@ impl Catalog {
     pub(super) async fn read(
         session: &mut Session,
         settings: &Settings,
-        position: &Position,
+        tables: Vec<(TableId, u32)>,
     ) -> Result<Self, DataError> {
-        let tables = position.inventory.iter().flat_map(|inventory| inventory.tables());
-        let mut tables: BTreeMap<_, _> = tables.map(|(id, oid)| (oid, (id, Definition::default()))).collect();
+        let mut tables: BTreeMap<_, _> =
+            tables.into_iter().map(|(id, oid)| (oid, (id, Definition::default()))).collect();
         let oids = Vec::from_iter(tables.keys().map(u32::to_string)).join(",");
         // The changes of a partition are published under either its own name or that of an ancestor. Only partitions
         // record the value that a new column has in existing rows.
@@ -149,7 +165,8 @@ impl Catalog {
              FROM tree JOIN pg_catalog.pg_class c ON c.oid = relid \
              JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum > 0 AND NOT attisdropped GROUP BY 1, 2) \
              SELECT root, a.attname, atttypid, attnum, COALESCE(d.oid::text, a.xmin::text), filled, files, e.oid, \
-             enumlabel FROM parts \
+             enumlabel, (SELECT atttypmod FROM pg_catalog.pg_index \
+             WHERE indrelid = root AND indisprimary AND attnum = ANY(indkey)) FROM parts \
              JOIN pg_catalog.pg_attribute a ON attrelid = root AND a.attname = parts.attname \
              LEFT JOIN pg_catalog.pg_attrdef d ON adrelid = root AND adnum = attnum \
              JOIN pg_catalog.pg_type t ON t.oid = atttypid \
@@ -158,9 +175,9 @@ impl Catalog {
             escape_literal(&settings.publication),
             escape_literal(&format!("{{{oids}}}"))
         );
-        let mut columns: BTreeMap<(u32, usize), (String, String, bool)> = BTreeMap::new();
+        let mut columns: BTreeMap<(u32, usize), (String, String, bool, String)> = BTreeMap::new();
         for row in session.rows(&sql).await? {
-            let [oid, name, kind, number, version, filled, files, label_id, label] =
+            let [oid, name, kind, number, version, filled, files, label_id, label, key_modifier] =
                 std::array::from_fn(|index| text(&row, index).unwrap_or_default());
             let (oid, number) = (oid.parse().unwrap_or_default(), number.parse().unwrap_or_default());
             let Some((id, definition)) = tables.get_mut(&oid) else { continue };
@@ -169,15 +186,19 @@ impl Catalog {
             }
             let column = RelationColumn { name: name.to_owned(), type_id: kind.parse().unwrap_or(0), modifier: 0 };
             let column = format!("{number} {:?}", identity(&column));
-            columns.insert((oid, number), (column, version.to_owned(), filled == "t"));
+            columns.insert((oid, number), (column, version.to_owned(), filled == "t", key_modifier.to_owned()));
             files.clone_into(&mut definition.files);
             let label = format!("{label_id} {label}");
             if !label_id.is_empty() && definition.labels.last() != Some(&label) {
                 definition.labels.push(label);
             }
         }
-        for ((oid, _), (column, version, is_filled)) in columns {
+        for ((oid, _), (column, version, is_filled, key_modifier)) in columns {
             let Some((_, definition)) = tables.get_mut(&oid) else { continue };
+            if !key_modifier.is_empty() {
+                definition.key[0].push(format!("{column} {key_modifier}"));
+                definition.key[1].push(version.clone());
+            }
             definition.columns.push(column);
             definition.versions.push(version);
             if is_filled {
@@ -189,10 +210,10 @@ impl Catalog {
         Ok(Self(tables))
     }
 
-    /// The tables whose rows have changed since the definitions of a position.
-    fn altered(&self, position: &Position) -> Vec<TableId> {
-        let known = |oid| position.definitions.as_ref()?.tables.get(oid).copied();
-        let altered = self.0.iter().filter(|(oid, (_, now))| known(oid).is_some_and(|known| now.changes_rows(known)));
+    /// The tables whose rows or keys have changed since the stored definitions.
+    fn altered(&self, stored: &Stored, has_changed: fn(&Definition, Summary) -> bool) -> Vec<TableId> {
+        let known = |oid| stored.as_ref()?.tables.get(oid).copied();
+        let altered = self.0.iter().filter(|(oid, (_, now))| known(oid).is_some_and(|known| has_changed(now, known)));
         altered.map(|(_, (id, _))| id.clone()).collect()
     }
 
@@ -200,32 +221,32 @@ impl Catalog {
         self.0.iter().map(|(oid, (_, definition))| (*oid, definition.summary()))
     }
 
-    /// Makes these the definitions of a position.
-    pub(super) fn store(&self, position: &mut Position) {
-        update(position, false, self.summaries());
+    /// Makes these the stored definitions.
+    pub(super) fn store(&self, stored: &mut Stored) {
+        update(stored, false, self.summaries());
     }
 }
 
 /// Sets the definitions of some tables. `keeps_others`: those of the other tables stay.
-fn update(position: &mut Position, keeps_others: bool, tables: impl IntoIterator<Item = (u32, Summary)>) {
-    let known = position.definitions.iter().filter(|_| keeps_others).flat_map(|known| known.tables.clone());
-    position.definitions = Some(Arc::new(Definitions::new(known.chain(tables).collect())));
+fn update(stored: &mut Stored, keeps_others: bool, tables: impl IntoIterator<Item = (u32, Summary)>) {
+    let known = stored.iter().filter(|_| keeps_others).flat_map(|known| known.tables.clone());
+    *stored = Some(Arc::new(Definitions::new(known.chain(tables).collect())));
 }
 
 /// Notes what the log tells of a table. It may have had these columns only between two comparisons of the catalog.
 pub(super) fn note(
     (id, logged): (&TableId, &Relation),
-    now: &Declaration,
+    now: Vec<&RelationColumn>,
     settings: &Settings,
-    position: &mut Position,
+    stored: &mut Stored,
 ) -> Result<(), DataError> {
     let is_captured = |column: &&RelationColumn| settings.common.columns.has(id, &column.name);
-    let declared = try_filter(now.columns.iter().map(|declared| &declared.column), is_captured)?;
+    let declared = try_filter(now, is_captured)?;
     let columns = try_filter(&logged.columns, is_captured)?;
     if !declared.into_iter().map(identity).take(columns.len()).eq(columns.iter().copied().map(identity)) {
-        update(position, true, [(logged.id, OUTDATED)]);
-    } else if position.definitions.as_ref().is_some_and(|known| !known.tables.contains_key(&logged.id)) {
-        update(position, true, [(logged.id, of_new_table(columns.len()))]);
+        update(stored, true, [(logged.id, OUTDATED)]);
+    } else if stored.as_ref().is_some_and(|known| !known.tables.contains_key(&logged.id)) {
+        update(stored, true, [(logged.id, of_new_table(columns.len()))]);
     }
     Ok(())
 }
@@ -236,19 +257,29 @@ pub(super) fn note(
 pub(super) struct Altered(Option<(Catalog, Lsn)>);
 
 impl Altered {
-    /// Compares the catalog with the definitions of a position, whose inventory is current.
+    /// Compares the catalog with the stored definitions.
     pub(super) async fn check(
         &mut self,
         session: &mut Session,
         settings: &Settings,
-        position: &mut Position,
+        tables: Vec<(TableId, u32)>,
+        stored: &mut Stored,
     ) -> Result<(), DataError> {
         if self.0.is_some() {
             return Ok(());
         }
-        let catalog = Catalog::read(session, settings, position).await?;
-        if catalog.altered(position).is_empty() {
-            catalog.store(position);
+        let catalog = Catalog::read(session, settings, tables).await?;
+        for id in catalog.altered(stored, Definition::changes_keys) {
+            if settings.common.snapshots_altered(&id, settings.snapshot)? {
+                return Err(DataError::new(format!(
+                    "ALTER TABLE has rewritten the primary key of table {id}, and its topic and copies still have the \
+                     former keys. Delete the topic, empty the copies, and set snapshot.altered.tables=false until the \
+                     task has continued; then take a snapshot of the table"
+                )));
+            }
+        }
+        if catalog.altered(stored, Definition::changes_rows).is_empty() {
+            catalog.store(stored);
         } else {
             time::sleep(FLUSH_DELAY).await;
             self.0 = Some((catalog, watermark::high(session).await?));
@@ -257,10 +288,10 @@ impl Altered {
     }
 
     /// Returns the tables once the stream has read all changes from before their statements.
-    pub(super) fn take(&mut self, read: Lsn, position: &mut Position) -> Vec<TableId> {
+    pub(super) fn take(&mut self, read: Lsn, stored: &mut Stored) -> Vec<TableId> {
         let Some((catalog, _)) = self.0.take_if(|(_, after)| read >= *after) else { return Vec::new() };
-        let altered = catalog.altered(position);
-        update(position, true, catalog.summaries());
+        let altered = catalog.altered(stored, Definition::changes_rows);
+        update(stored, true, catalog.summaries());
         altered
     }
 }
@@ -271,10 +302,10 @@ mod tests {
 
     #[test]
     fn an_offset_has_the_tables_that_fit() {
-        let summary = ((20, u32::MAX), (0, 0), u32::MAX, u32::MAX);
+        let summary = ((20, u32::MAX), (0, 0), u32::MAX, u32::MAX, [u32::MAX; 2]);
         let all = Definitions::new((100_000..102_000).map(|oid| (oid, summary)).collect());
         assert!(all.stored.len() <= MAX_STORED_BYTES);
         let stored = Definitions::parse(&all.stored).unwrap().tables;
-        assert!((500..2_000).contains(&stored.len()) && stored.iter().eq(all.tables.iter().take(stored.len())));
+        assert!((400..2_000).contains(&stored.len()) && stored.iter().eq(all.tables.iter().take(stored.len())));
     }
 }

@@ -1,5 +1,7 @@
 //! [`Changes`]: reads the stream of the slot, and makes records of it.
 
+mod snapshots;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,12 +10,11 @@ use ottla_connect_api::DataError;
 use ottla_env::time::{self, Instant};
 
 use super::super::names::TableId;
-use super::super::records::{Position as _, Records};
+use super::super::records::Records;
 use super::super::shape::{Change, Operation};
-use super::super::signals::{Channels, Signal, Snapshots, Step, Tables as _};
-use super::super::source::Marker;
+use super::super::signals::{Channels, Snapshots};
 use super::altered::{self, Altered};
-use super::chunks::{Chunks, Last};
+use super::chunks::Last;
 use super::decode::{Cell, Message, Relation, Tuple};
 use super::deferrable::NewKeys;
 use super::error::CaptureError;
@@ -29,7 +30,7 @@ use super::table::{Declaration, Table};
 use super::toast::{self, Absence, Commit, Toasted};
 use super::types::Types;
 use super::watermark::{self, Streamed};
-use super::{inventory, key, partitions, restore, snapshot};
+use super::{inventory, key, partitions, restore};
 use crate::warnings;
 
 /// A captured table as the stream last described it.
@@ -161,8 +162,13 @@ impl<'c> Changes<'c> {
 
     async fn update_inventory(&mut self) -> Result<(), CaptureError> {
         partitions::check_statistics(self.session, self.settings).await?;
-        inventory::update(self.session, self.settings, self.position).await?;
-        self.altered.check(self.session, self.settings, self.position).await?;
+        let tables = inventory::update(self.session, self.settings, self.position).await?;
+        let checked = self.altered.check(self.session, self.settings, tables, &mut self.position.definitions).await;
+        let checked = checked.map_err(CaptureError::from);
+        if matches!(checked, Err(CaptureError::Data(_))) {
+            self.records.need_user();
+        }
+        checked?;
         self.inventory_at = Instant::now() + inventory::INTERVAL;
         Ok(())
     }
@@ -335,7 +341,8 @@ impl<'c> Changes<'c> {
         let mut declaration = Declaration::read_changed(self.session, relation).await?;
         let previous = self.tables.get(&relation.id).and_then(Option::as_ref);
         if !self.is_old {
-            altered::note((&id, relation), &declaration, self.settings, self.position)?;
+            let declared = declaration.columns.iter().map(|declared| &declared.column).collect();
+            altered::note((&id, relation), declared, self.settings, &mut self.position.definitions)?;
         }
         if previous.is_some_and(|previous| previous.relation.columns != relation.columns) {
             self.inventory_at = Instant::now();
@@ -502,83 +509,6 @@ impl<'c> Changes<'c> {
             _ => Change::Truncate,
         };
         Ok(Some((Arc::clone(table), change)))
-    }
-
-    /// Does what a signal says.
-    async fn obey(&mut self, signal: &Signal) -> Result<(), CaptureError> {
-        let (settings, source) = (self.settings, &self.records.source);
-        let mut tables = Chunks { session: self.session, settings, source, last: &mut self.last };
-        let step = self.snapshots.obey(signal, &mut tables).await?;
-        match step {
-            Step::Done => {}
-            Step::Emit => self.emit().await?,
-            Step::ReadAlone(ids, request) => {
-                let (session, records) = (&mut *self.session, &mut *self.records);
-                let read = snapshot::read_alone(session, &ids, &request, records, self.position, settings).await;
-                if let Err(error) = read {
-                    let cause = Chunks::refusal(&error).ok_or(error)?;
-                    tracing::error!(cause, "blocking snapshot ended early");
-                    warnings::SNAPSHOT_INCOMPLETE.report("");
-                    self.session.execute("ROLLBACK").await?;
-                }
-            }
-            Step::Log(message) => {
-                let offset = serde_json::to_string(&self.position.store()).unwrap_or_default();
-                tracing::info!("{}", message.replace("{}", &offset));
-            }
-        }
-        self.position.snapshots = self.snapshots.progress();
-        Ok(())
-    }
-
-    /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
-    async fn continue_snapshot(&mut self) -> Result<(), CaptureError> {
-        if self.snapshots.uses_positions() && self.is_in_transaction {
-            return Ok(());
-        }
-        for id in self.altered.take(self.idle.max(self.position.lsn), self.position) {
-            if self.records.catch_up.is_none() && self.settings.common.repeats_snapshot(&id, self.settings.snapshot)? {
-                self.snapshots.repeat(&id);
-                self.position.snapshots = self.snapshots.progress();
-            }
-        }
-        if self.snapshots.is_due() {
-            self.read_chunk().await?;
-        }
-        if self.snapshots.awaits_position() && self.idle.max(self.position.lsn) >= self.watermark {
-            self.emit().await?;
-            self.position.snapshots = self.snapshots.progress();
-        }
-        Ok(())
-    }
-
-    async fn read_chunk(&mut self) -> Result<(), CaptureError> {
-        let _wait = self.records.output.health.wait("a query of an incremental snapshot has not returned");
-        let (settings, source) = (self.settings, &self.records.source);
-        let mut tables = Chunks { session: self.session, settings, source, last: &mut self.last };
-        self.snapshots.read(&mut tables).await?;
-        if self.snapshots.awaits_position() {
-            self.watermark = watermark::high(self.session).await?;
-        }
-        self.position.snapshots = self.snapshots.progress();
-        Ok(())
-    }
-
-    /// Passes on the rows of a chunk. The last one has the position after them.
-    async fn emit(&mut self) -> Result<(), CaptureError> {
-        let Some((table, rows)) = self.snapshots.take() else { return Ok(()) };
-        let place = Place { settings: self.settings, marker: Some(Marker::Incremental), origin: None };
-        let last = rows.len().saturating_sub(1);
-        let shown = Position { time_us: None, ..self.position.clone() };
-        for (number, row) in rows.into_iter().enumerate() {
-            if number == last {
-                self.position.snapshots = self.snapshots.progress();
-            }
-            let source = place.source(&shown, Some(&table.id));
-            let (common, position) = (&self.settings.common, &*self.position);
-            self.records.read(common, &table.shape, row.row, source, position, row.bytes).await?;
-        }
-        Ok(())
     }
 
     async fn text(

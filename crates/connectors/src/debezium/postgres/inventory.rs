@@ -70,11 +70,6 @@ impl Inventory {
         Some(Self { newest, checksum, tables, stored: stored.to_owned() })
     }
 
-    /// The tables with their OIDs.
-    pub(super) fn tables(&self) -> impl Iterator<Item = (TableId, u32)> {
-        self.tables.iter().flat_map(entries).map(|(id, (oid, _))| (id, oid))
-    }
-
     /// The tables that have changed since, each with its warning. `None` if some have, but their names are unknown.
     fn changes(&self, now: &Tables) -> Option<Vec<(TableId, Warning)>> {
         let Some(before) = &self.tables else { return (checksum(now, self.newest) == self.checksum).then(Vec::new) };
@@ -140,12 +135,12 @@ async fn read(
     Ok((tables, newest))
 }
 
-/// Updates the inventory of a position, and warns of the tables that have changed.
+/// Updates the inventory of a position, and warns of the tables that have changed. Returns all with their OIDs.
 pub(super) async fn update(
     session: &mut Session,
     settings: &Settings,
     position: &mut Position,
-) -> Result<(), CaptureError> {
+) -> Result<Vec<(TableId, u32)>, CaptureError> {
     let (tables, newest) = read(session, settings, position.inventory.as_deref()).await?;
     let changes = position.inventory.as_ref().map_or(Some(Vec::new()), |before| before.changes(&tables));
     if changes.is_none() {
@@ -161,8 +156,9 @@ pub(super) async fn update(
             warning.report_and_log(&id.to_string());
         }
     }
+    let all = entries(&tables).map(|(id, (oid, _))| (id, oid)).collect();
     position.inventory = Some(Arc::new(Inventory::new(tables, newest)));
-    Ok(())
+    Ok(all)
 }
 
 #[cfg(test)]

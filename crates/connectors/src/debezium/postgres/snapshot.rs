@@ -39,8 +39,8 @@ pub(super) async fn take(
     let mut position = start(session, exported).await?;
     if let Some(exported) = exported {
         position.last_commit = Some(LastCommit { lsn: exported.start, ..restore::origin(session, settings).await? });
-        inventory::update(session, settings, &mut position).await?;
-        Catalog::read(session, settings, &position).await?.store(&mut position);
+        let tables = inventory::update(session, settings, &mut position).await?;
+        Catalog::read(session, settings, tables).await?.store(&mut position.definitions);
     }
     let ids = captured(session, settings).await?;
     let ids = try_filter(ids, |id| reads(&settings.common, id))?;

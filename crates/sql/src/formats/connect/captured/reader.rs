@@ -22,7 +22,7 @@ use crate::value::Value;
 
 /// How `JsonConverter` begins a struct that includes its schema.
 const WITH_SCHEMA: &[u8] = br#"{"schema":{"type":"struct","#;
-const SNAPSHOT: &str = "Take a new snapshot of the table";
+const SNAPSHOT: &str = "A new snapshot of the table replaces the row, but a view also reads replaced events";
 
 /// What the value of a record is.
 pub(super) enum Change {

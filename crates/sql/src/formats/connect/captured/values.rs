@@ -1,5 +1,6 @@
 //! The SQL types and values of the columns in Debezium's rows.
 
+use ottla_connect_api::capture::integer;
 use ottla_connect_api::data::{DAY_MS, Field as ConnectField, Logical, Schema, TIMESTAMP, Type, Value as ConnectValue};
 
 use super::invalid;
@@ -42,27 +43,19 @@ fn sql_type(schema: &Schema) -> SqlType {
 /// The value of a column. Only an integer may have been captured with another type.
 pub(super) fn read(column: &Field, schema: &Schema, data: &ConnectValue) -> Result<Value, ReadError> {
     let (Field { name, sql_type: wanted }, own) = (column, sql_type(schema));
-    let is_integer = |sql_type: &SqlType| matches!(sql_type, SqlType::Integer | SqlType::Bigint);
-    if own != *wanted && *data != ConnectValue::Null && !(is_integer(&own) && is_integer(wanted)) {
+    if own != *wanted && *data != ConnectValue::Null && !(own.is_integer() && wanted.is_integer()) {
         return Err(invalid(format!(
-            "The column {name} has the type {wanted}, but a row was captured with {own}. Take a new snapshot of the \
-             table"
+            "The column {name} has the type {wanted}, but a row was captured with {own}. Drop the views that use it, and \
+             create them again after a new snapshot of the table"
         )));
     }
     value(wanted, schema, data).map_err(|cause| invalid(format!("The column {name} cannot be read: {cause}")))
 }
 
 fn value(sql_type: &SqlType, schema: &Schema, data: &ConnectValue) -> Result<Value, String> {
-    let number = match *data {
-        ConnectValue::Int8(number) => Some(i64::from(number)),
-        ConnectValue::Int16(number) => Some(number.into()),
-        ConnectValue::Int32(number) => Some(number.into()),
-        ConnectValue::Int64(number) => Some(number),
-        _ => None,
-    };
     let inexact_time = || "a TIME has only milliseconds, and lies within one day".to_owned();
     let out_of_range = || "a date or timestamp must lie in the years 1 to 9999".to_owned();
-    match (sql_type, &schema.kind, data, number) {
+    match (sql_type, &schema.kind, data, integer(data)) {
         (SqlType::Array(element), Type::Array(items), ConnectValue::Array(all), _) => {
             all.iter().map(|one| value(element, items, one)).collect::<Result<_, _>>().map(Value::Array)
         }
