@@ -72,6 +72,10 @@ impl QueryPlan {
         self.view_parts().is_some_and(|(text, ..)| Definition::parse(text).is_ok_and(|parsed| parsed.is_outdated()))
     }
 
+    pub(crate) fn is_source_table(&self) -> bool {
+        self.entry.as_ref().is_some_and(|entry| entry.kind == QueryKind::CreateSource)
+    }
+
     /// The topic that has the rows of a materialized view.
     pub(crate) fn view_topic(&self) -> Option<&String> {
         self.view_parts().map(|(.., topic)| &topic.name)

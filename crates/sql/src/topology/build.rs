@@ -71,12 +71,17 @@ impl Build<'_> {
     }
 
     /// The serde of the keys of a stream's or table's topic.
-    fn key_serde(&self, step: &Step, key: &Coding, schema: &Schema) -> Result<LoggedSerde, StatementError> {
+    pub(super) fn key_serde(&self, step: &Step, key: &Coding, schema: &Schema) -> Result<LoggedSerde, StatementError> {
         self.serde(step, &Layout::of_key(key.format.clone(), schema.key().cloned().collect()))
     }
 
     /// The serde of keys in internal topics and stores.
-    fn internal_key_serde(&self, step: &Step, key: &Coding, schema: &Schema) -> Result<LoggedSerde, StatementError> {
+    pub(super) fn internal_key_serde(
+        &self,
+        step: &Step,
+        key: &Coding,
+        schema: &Schema,
+    ) -> Result<LoggedSerde, StatementError> {
         self.serde(step, &Layout::of_key(internal(&key.format), schema.key().cloned().collect()))
     }
 

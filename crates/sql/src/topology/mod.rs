@@ -12,6 +12,7 @@ mod output;
 mod row;
 mod serde;
 mod source;
+mod source_table;
 mod stateless;
 mod stored_groups;
 mod usage;
@@ -67,7 +68,9 @@ pub fn build(query: &QueryPlan, environment: &Environment<'_>) -> Result<Topolog
         root: &query.steps,
         query: query.id.as_str().into(),
     };
-    build.node(&query.steps)?;
+    if build.source_table(query)?.is_none() {
+        build.node(&query.steps)?;
+    }
     let topology = streams.build().map_err(|error| StatementError::new(error.to_string()))?;
     Ok(topology.emit_all_closed())
 }
@@ -89,6 +92,9 @@ pub fn view(query: &QueryPlan, environment: &Environment<'_>) -> Result<Option<V
         root: &query.steps,
         query: query.id.as_str().into(),
     };
+    if let Some(view) = build.source_table(query)? {
+        return Ok(Some(view));
+    }
     Ok(match build.node(&query.steps)? {
         build::Node::Table(table) => table.view,
         build::Node::WindowedTable(table) => table.view,

@@ -13,7 +13,7 @@ use super::log::{Logger, Outcome};
 use super::row::{QueryKey, Row};
 use super::serde::SourceSerde;
 use super::usage::used_columns;
-use super::view::ViewRow;
+use super::view::{NO_TIME, ViewRow};
 use crate::ast::SourceKind;
 use crate::catalog::{Place, Source, StatementError};
 use crate::formats::{Format, FormatName, Layout, Part, RowSerde};
@@ -98,7 +98,7 @@ impl Additions {
     }
 
     fn record<K: QueryKey>(&self, mut row: Row, key: Option<&K>, metadata: &Metadata<'_>) -> Row {
-        row.push(Value::Bigint(metadata.timestamp_ms));
+        row.push(if metadata.timestamp_ms == NO_TIME { Value::Null } else { Value::Bigint(metadata.timestamp_ms) });
         row.push(metadata.origin.map_or(Value::Null, |(partition, _)| Value::Integer(partition)));
         row.push(metadata.origin.map_or(Value::Null, |(_, offset)| Value::Bigint(offset)));
         self.key(&mut row, key);
@@ -171,10 +171,22 @@ impl Timestamps {
         Ok(Some(Self { column: (column.place.clone(), index), pattern, zone, is_strict, logger }))
     }
 
-    pub(super) fn extract(&self, key: &[Value], row: &[Value]) -> Result<i64, BoxError> {
+    fn read(&self, key: &[Value], row: &[Value]) -> Result<i64, String> {
         let (place, index) = &self.column;
         let value = if *place == Place::Key { key.get(*index) } else { row.get(*index) };
-        match row_time(value, self.pattern.as_deref(), &self.zone) {
+        row_time(value, self.pattern.as_deref(), &self.zone)
+    }
+
+    /// The `ROWTIME` of a row that is kept even if it has none.
+    pub(super) fn nullable(&self, key: &[Value], row: &[Value]) -> Result<Value, BoxError> {
+        match self.read(key, row) {
+            Err(cause) if self.is_strict => Err(cause.into()),
+            time => Ok(time.map_or(Value::Null, Value::Bigint)),
+        }
+    }
+
+    pub(super) fn extract(&self, key: &[Value], row: &[Value]) -> Result<i64, BoxError> {
+        match self.read(key, row) {
             Ok(time) => Ok(time),
             Err(cause) => {
                 self.logger.record_as(Outcome::Skipped, row, NO_ROW_TIME, Some(cause.clone()));
@@ -209,7 +221,7 @@ pub(super) fn with_timestamps<K: QueryKey>(
     rows.named(name).process(move || WithTimestamps(Arc::clone(&timestamps)), &[])
 }
 
-fn value_serde(build: &Build<'_>, step: &Step, source: &Source) -> Result<SourceSerde, StatementError> {
+pub(super) fn value_serde(build: &Build<'_>, step: &Step, source: &Source) -> Result<SourceSerde, StatementError> {
     let (coding, columns) = (&source.topic.value, Vec::from_iter(source.schema.value().cloned()));
     let all = build.value_serde(step, coding, columns.clone())?;
     let used = used_columns(build.root, step, source);

@@ -7,6 +7,10 @@ use std::time::Duration;
 use ottla_streams::{BoxError, CloseTimes, StateStore, Window, Windowed};
 
 use super::row::{Key, Row};
+use crate::value::Value;
+
+/// The timestamp of a row whose `ROWTIME` is null.
+pub(super) const NO_TIME: i64 = i64::MIN;
 
 /// A row of a table.
 #[derive(Debug, Clone, PartialEq)]
@@ -41,6 +45,8 @@ pub struct View {
     store: Arc<str>,
     form: Form,
     changes: Vec<Change>,
+    /// The position of `ROWTIME` in the stored rows, if they have it. Their columns end there.
+    row_time_at: Option<usize>,
     /// How long the store retains windows.
     pub(crate) retention: Option<Duration>,
     /// Whether the store can have rows that the query has not written to its topic.
@@ -57,7 +63,19 @@ impl fmt::Debug for View {
 
 impl View {
     pub(super) fn new(store: impl Into<Arc<str>>, form: Form) -> Self {
-        Self { store: store.into(), form, changes: Vec::new(), retention: None, withholds_rows: false, is_final: false }
+        Self {
+            store: store.into(),
+            form,
+            changes: Vec::new(),
+            row_time_at: None,
+            retention: None,
+            withholds_rows: false,
+            is_final: false,
+        }
+    }
+
+    pub(super) fn with_row_time_at(self, position: usize) -> Self {
+        Self { row_time_at: Some(position), ..self }
     }
 
     /// The rows after another step.
@@ -95,7 +113,11 @@ impl View {
         keys: Option<&[Key]>,
         mut keep: impl FnMut(ViewRow) -> bool,
     ) -> Result<(), BoxError> {
-        let mut take = |key: Key, window: Option<Window>, row: Row, timestamp_ms: i64| {
+        let mut take = |key: Key, window: Option<Window>, mut row: Row, mut timestamp_ms: i64| {
+            if let Some(position) = self.row_time_at {
+                timestamp_ms = if let Some(Value::Bigint(time)) = row.get(position) { *time } else { NO_TIME };
+                row.truncate(position);
+            }
             let row = self.changes.iter().try_fold(row, |row, change| change(row, window));
             row.is_none_or(|row| keep(ViewRow { key, window, row, timestamp_ms }))
         };

@@ -1,6 +1,6 @@
 //! What queries and views do when their sources are plain views, are large, or have lost records.
 
-use ottla_client::TopicPartition;
+use ottla_client::{ProducerRecord, TopicPartition};
 use serde_json::json;
 
 use crate::server::event_time::explain;
@@ -141,6 +141,51 @@ fn the_columns_of_a_topic_follow_its_appended_deleted_and_replaced_records() {
         create(&cluster, &[("c", 2), ("d", 3)]).await;
         admin.delete_records(&[(TopicPartition::new("b", 0), 1)].into()).await.unwrap();
         is(r#"["d",3]"#).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn the_stores_of_a_source_table_have_the_latest_row_of_a_key_in_several_partitions() {
+    with_node(async |cluster| {
+        cluster.create("b", 3).await;
+        let (sql, producer) = (cluster.sql(&[]).await, cluster.producer(&[]).await);
+        sql.execute(
+            "CREATE SOURCE TABLE s (k STRING PRIMARY KEY, n BIGINT, h BYTES HEADER('h'))
+                WITH (KAFKA_TOPIC='b', VALUE_FORMAT='JSON', TIMESTAMP='n');",
+        )
+        .await;
+        let mut state = 1_u64;
+        let mut below = |bound: u64| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (state >> 33) % bound
+        };
+        // By key and partition: the timestamp and the value of the last record.
+        let mut last = std::collections::BTreeMap::new();
+        for round in 0..5 {
+            for n in round * 60..(round + 1) * 60 {
+                let (key, partition, time) = (format!("k{}", below(20)), below(3) as i32, below(10) as i64);
+                let n = (below(3) > 0).then(|| (n % 7 > 0).then_some(n - 100));
+                let value = n.map(|n| json!({ "n": n }).to_string());
+                let record = ProducerRecord {
+                    topic: "b",
+                    partition: Some(partition),
+                    key: Some(key.as_bytes()),
+                    value: value.as_deref().map(str::as_bytes),
+                    headers: &[("h", Some(b"x"))],
+                    timestamp_ms: Some(time),
+                };
+                drop(producer.send(record).await.unwrap());
+                last.insert((key, partition), (time, n));
+            }
+            producer.flush().await;
+            for key in (0..20).map(|number| format!("k{number}")) {
+                let versions = last.iter().filter(|((own, _), _)| *own == key);
+                let latest = versions.map(|((_, partition), (time, n))| (time, partition, n)).max();
+                let row = latest.and_then(|(.., n)| *n).map(|n| json!([n, n, "eA=="]));
+                sql.has(&format!("SELECT n, rowtime, h FROM s WHERE k = '{key}';"), row.as_slice()).await;
+            }
+        }
         sql.server.stop().await;
     });
 }

@@ -108,9 +108,15 @@ fn warnings(engine: &Engine, reports: &Reports, actor: &Actor, state: &Metastore
     let pushes = engine.pushes.texts(actor);
     let of_persistent = seen.iter().flat_map(|id| engine.event_time_warnings(id));
     let of_pushes = pushes.iter().flat_map(|(id, _)| engine.log.warnings_of(id, true));
-    let outdated = seen.iter().filter(|id| state.queries[**id].plan.is_outdated_view()).map(|id| {
-        let message = format!("{id} was planned by an earlier release, and can differ from its query");
-        Diagnostic::warning("view_outdated", *id, message).with_remedy("Drop the view, and create it again")
+    let outdated = seen.iter().filter_map(|id| {
+        let query = &state.queries[*id];
+        let (kind, other) = match query.plan.is_source_table() {
+            true => (!query.settings.has_exact_defaults()).then_some(("table", "a scan of its topic"))?,
+            false => query.plan.is_outdated_view().then_some(("view", "its query"))?,
+        };
+        let message = format!("{id} was planned by an earlier release, and can differ from {other}");
+        let remedy = format!("Drop the {kind}, and create it again");
+        Some(Diagnostic::warning("view_outdated", *id, message).with_remedy(remedy))
     });
     objects(stopped.into_iter().chain(failed).chain(outdated).chain(of_persistent).chain(of_pushes))
 }
