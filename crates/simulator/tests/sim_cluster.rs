@@ -44,6 +44,7 @@ mod plans {
     mod share_retries;
     mod shares;
     mod sql_disks;
+    mod sql_replacements;
     mod support;
     mod tiered_deletions;
     mod tiered_elections;

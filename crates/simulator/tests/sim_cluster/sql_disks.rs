@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::*;
 
 const CAPACITY: u64 = 130 << 20;
-const SERVERS: [&str; 2] = ["sql-1", "sql-2"];
+pub(super) const SERVERS: [&str; 2] = ["sql-1", "sql-2"];
 const SLOWLY: Polling = Polling::millis(1_000, 900_000);
 /// Its state has a row for each pair of words.
 const PAIRS: &str = "CREATE MATERIALIZED VIEW pairs AS SELECT COUNT(DISTINCT CONCAT(a.word, b.word)) AS n FROM words a CROSS JOIN words b;";
@@ -37,21 +37,23 @@ fn with_words(count: usize, scenario: impl AsyncFn(ClientConfig)) {
     });
 }
 
+pub(super) fn start_server(name: &str, client: &ClientConfig) {
+    let mut config = SqlConfig { client: client.clone(), ..SqlConfig::default() };
+    config.set("listeners", &format!("http://{name}:8088")).unwrap();
+    host(name).spawn("sql", async move {
+        let _server = Box::pin(start(config)).await.unwrap();
+        std::future::pending::<()>().await;
+    });
+}
+
 /// Starts the SQL servers with default limits, and declares the stream `words`.
-async fn start_servers(client: ClientConfig) {
-    for name in SERVERS {
-        let mut config = SqlConfig { client: client.clone(), ..SqlConfig::default() };
-        config.set("listeners", &format!("http://{name}:8088")).unwrap();
-        host(name).spawn("sql", async move {
-            let _server = Box::pin(start(config)).await.unwrap();
-            std::future::pending::<()>().await;
-        });
-    }
+pub(super) async fn start_servers(client: ClientConfig) {
+    SERVERS.iter().for_each(|name| start_server(name, &client));
     let create = "CREATE STREAM IF NOT EXISTS words (word STRING) WITH (KAFKA_TOPIC='words', VALUE_FORMAT='KAFKA');";
     until("the stream exists", async || post("/ksql", create).await.is_ok()).await;
 }
 
-async fn post(path: &str, sql: &str) -> Result<Value, String> {
+pub(super) async fn post(path: &str, sql: &str) -> Result<Value, String> {
     let client = HttpClient::new(&format!("http://{}:8088", SERVERS[0]), None).unwrap();
     let request = Request::post(path).header("accept", "application/json");
     let request = request.body(json!({ "sql": sql }).to_string().into()).unwrap();
@@ -60,7 +62,7 @@ async fn post(path: &str, sql: &str) -> Result<Value, String> {
     if status == 200 { Ok(body) } else { Err(body.to_string()) }
 }
 
-async fn execute(sql: &str) -> Value {
+pub(super) async fn execute(sql: &str) -> Value {
     post("/ksql", sql).await.unwrap_or_else(|error| panic!("{sql} {error}"))
 }
 

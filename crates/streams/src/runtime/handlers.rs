@@ -28,7 +28,7 @@ pub enum UncaughtExceptionResponse {
 /// Decides what follows when a thread has ended with an error.
 pub type UncaughtExceptionHandler = Arc<dyn Fn(&RuntimeError) -> UncaughtExceptionResponse + Send + Sync>;
 
-pub(crate) type AfterJoin = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
+pub(crate) type AfterJoin = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Result<bool, String>> + Send>> + Send + Sync>;
 
 pub(crate) type BeforeRestart = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
 
@@ -109,10 +109,11 @@ impl Handlers {
         Self { restore: Some(Arc::new(listener)), ..self }
     }
 
-    /// Runs a check whenever a thread has joined the group, before it starts tasks. An error ends the thread.
+    /// Runs a check whenever a thread has joined the group, before it starts tasks. It is repeated until it returns
+    /// true, and an error ends the thread.
     #[doc(hidden)]
     #[must_use]
-    pub fn after_join<F: Future<Output = Result<(), String>> + Send + 'static>(
+    pub fn after_join<F: Future<Output = Result<bool, String>> + Send + 'static>(
         self,
         check: impl Fn() -> F + Send + Sync + 'static,
     ) -> Self {

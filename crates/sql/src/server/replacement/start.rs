@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_client::Admin;
 use ottla_client::admin::{ConfigResource, NewTopic};
-use ottla_env::time;
+use ottla_env::time::{self, Instant};
 use ottla_journal::Journal;
 use ottla_streams::BoxError;
 
@@ -44,19 +44,24 @@ pub(in crate::server) async fn create_staging_topic(admin: &Admin, query: &Persi
     Ok(())
 }
 
-/// How long a server that has joined the group of a view waits for the command topic.
+/// How long one attempt to read the command topic takes.
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Fails if a query has been stopped. A server that was cut off from the brokers must not write the rows of a replaced
-/// view. An unavailable command topic does not stop the view.
+/// Whether a query may start its tasks. It fails if it has been stopped, and waits while that is unknown: a server that
+/// was cut off from the brokers must not write the rows of a replaced view.
 pub(in crate::server) async fn check_current(
     journal: Journal<Metastore>,
     query: Arc<PersistentQuery>,
-) -> Result<(), String> {
-    let _ = time::timeout(JOURNAL_TIMEOUT, journal.refresh()).await;
+) -> Result<bool, String> {
+    let deadline = Instant::now() + JOURNAL_TIMEOUT;
+    let is_read = matches!(time::timeout(JOURNAL_TIMEOUT, journal.refresh()).await, Ok(Ok(())));
     let is_same = |now: &Arc<PersistentQuery>| !now.is_switching() && now.is_staged() == query.is_staged();
-    match journal.state().queries.get(&query.plan.id).is_some_and(is_same) {
-        true => Ok(()),
-        false => Err("the view was replaced or dropped".to_owned()),
+    if !journal.state().queries.get(&query.plan.id).is_some_and(is_same) {
+        return Err("the view was replaced or dropped".to_owned());
     }
+    if !is_read {
+        tracing::warn!(query = query.plan.id, "a view waits for the command topic before it starts its tasks");
+        time::sleep_until(deadline).await;
+    }
+    Ok(is_read)
 }

@@ -40,9 +40,12 @@ impl StreamThread {
                 .into());
         }
         self.heed_status()?;
-        if let Some(assigned) = self.member.take_assignment() {
-            if let Some(check) = self.application.after_join.as_ref().filter(|_| self.assigned.is_none()) {
-                check().await.map_err(|cause| ThreadError::Fatal(RuntimeError::ShutdownRequested(cause)))?;
+        if let Some(assigned) = self.member.take_assignment().or(self.unchecked.take()) {
+            if let Some(check) = self.application.after_join.as_ref().filter(|_| self.assigned.is_none())
+                && !check().await.map_err(|cause| ThreadError::Fatal(RuntimeError::ShutdownRequested(cause)))?
+            {
+                self.unchecked = Some(assigned);
+                return Ok(());
             }
             tracing::info!(thread = self.number, active = ?assigned.active, standby = ?assigned.standby, warmup = ?assigned.warmup, "new assignment");
             (self.assigned, self.is_reconciled) = (Some(assigned), false);

@@ -74,6 +74,8 @@ pub(crate) struct StreamThread {
     output: Vec<OutputRecord>,
     /// What the coordinator wants; `None` before the first assignment.
     assigned: Option<Assignment>,
+    /// The first assignment, until the check after joining has passed.
+    unchecked: Option<Assignment>,
     /// Whether the tasks are those of `assigned`.
     is_reconciled: bool,
     /// Whether the member has joined with fixed partition counts for its repartition topics.
@@ -136,6 +138,7 @@ impl StreamThread {
             standby: StandbyEnds::default(),
             output: Vec::new(),
             assigned: None,
+            unchecked: None,
             is_reconciled: true,
             has_fixed_partitions,
             needs_fixed_partitions: false,

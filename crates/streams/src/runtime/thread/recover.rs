@@ -63,7 +63,7 @@ impl StreamThread {
         }
         time::sleep(self.backoff.next(random::next_u64())).await;
         if rejoins {
-            (self.assigned, self.is_reconciled) = (None, true);
+            (self.assigned, self.unchecked, self.is_reconciled) = (None, None, true);
             self.member.rejoin();
         }
         Ok(())
