@@ -120,6 +120,11 @@ impl SqlType {
         matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal { .. } | Self::Numeric)
     }
 
+    /// Whether it is `INTEGER` or `BIGINT`.
+    pub(crate) fn is_integer(&self) -> bool {
+        matches!(self, Self::Integer | Self::Bigint)
+    }
+
     /// Whether it is `DECIMAL` or `NUMERIC`.
     pub(crate) fn is_decimal(&self) -> bool {
         matches!(self, Self::Decimal { .. } | Self::Numeric)

@@ -102,6 +102,7 @@ fn take(size: usize) -> Result<(), FunctionError> {
 }
 
 /// Counts a value that was made for the row, without the elements, which were counted before.
+#[inline]
 pub(crate) fn made(value: Value) -> Result<Value, FunctionError> {
     let size = match &value {
         Value::String(text) => text.len(),

@@ -6,6 +6,7 @@
 
 mod bounds;
 mod decoder;
+mod entries;
 mod filter;
 mod memory;
 mod reader;
@@ -164,8 +165,8 @@ impl Scan {
     /// The memory of a table's rows, after leaving keys to later passes until they fit in `room`, if that is possible.
     pub(crate) fn fit(&mut self, room: usize) -> usize {
         let Some(table) = &mut self.table else { return 0 };
-        while table.bytes > room && table.keys() > 0 && table.shrink() {}
-        table.bytes
+        while table.bytes() > room && table.keys() > 0 && table.shrink() {}
+        table.bytes()
     }
 
     pub(crate) fn expires_windows(&self) -> bool {

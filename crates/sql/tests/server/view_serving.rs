@@ -60,6 +60,11 @@ fn lookups_use_indexes_and_see_earlier_writes() {
             ("rowoffset FROM t WHERE shop = 'a'", "would scan"),
         ];
         check(&sql, without_scans(), &cases).await;
+        let among = |count: i32| {
+            let totals = Vec::from_iter((0..count).map(|total| total.to_string()));
+            format!("COUNT(*) FROM t WHERE total IN ({})", totals.join(","))
+        };
+        check(&sql, without_scans(), &[(&among(10_000), "[3]"), (&among(10_001), "would scan")]).await;
         for total in 5..8 {
             sql.execute("INSERT INTO orders VALUES ('a', 2, 1);").await;
             let query = "total FROM t WHERE total IN (4, 5, 6, 7) AND item = 2";

@@ -166,6 +166,7 @@ impl Aggregator {
     }
 
     /// Adds a value, or retracts it if the weight is negative.
+    #[inline]
     pub(super) fn add(&self, Accumulator { count, state }: &mut Accumulator, value: &Value, weight: i64) {
         if value.is_null() {
             return;

@@ -19,6 +19,8 @@ const READY_BYTES: usize = 512 << 10;
 pub(crate) struct Batch {
     dataflow: Dataflow,
     program: Arc<Program>,
+    /// Whether it keeps no rows.
+    pub(crate) is_row_wise: bool,
     /// The number of columns without those that only serve for sorting.
     width: usize,
     /// Whether a row of the result can be retracted, and whether any row can.
@@ -55,6 +57,7 @@ impl Batch {
         Self {
             dataflow,
             program,
+            is_row_wise: plan.is_row_wise(),
             width: plan.names.len(),
             result_is_retracted: !plan.is_append_only(),
             has_retractions: plan.operators.iter().any(|operator| !operator.is_append_only),

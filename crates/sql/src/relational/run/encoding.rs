@@ -36,14 +36,14 @@ const MAX_DEPTH: usize = 200;
 pub(crate) const DIGEST_BYTES: usize = 16;
 
 /// A byte with the sign and the length, and then the significant bytes.
-pub(super) fn put_int(out: &mut Vec<u8>, number: i64) {
+pub(crate) fn put_int(out: &mut Vec<u8>, number: i64) {
     let length = 8 - (if number < 0 { !number } else { number }).leading_zeros() as usize / 8;
     out.push(if number < 0 { 0x7f - length as u8 } else { 0x80 + length as u8 });
     out.extend_from_slice(&number.to_be_bytes()[8 - length..]);
 }
 
 /// Bytes after their length. They do not sort.
-pub(super) fn put_slice(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_slice(out: &mut Vec<u8>, bytes: &[u8]) {
     put_int(out, bytes.len() as i64);
     out.extend_from_slice(bytes);
 }
@@ -251,7 +251,7 @@ impl<'b> Reader<'b> {
         self.0.split_off_first().copied().ok_or_else(corrupt)
     }
 
-    pub(super) fn int(&mut self) -> Result<i64> {
+    pub(crate) fn int(&mut self) -> Result<i64> {
         let (length, start) = match self.byte()? {
             header @ 0x80..=0x88 => (header - 0x80, 0),
             header @ 0x77..=0x7f => (0x7f - header, -1),
@@ -264,7 +264,7 @@ impl<'b> Reader<'b> {
         T::try_from(self.int()?).map_err(|_| corrupt())
     }
 
-    pub(super) fn slice(&mut self) -> Result<&'b [u8]> {
+    pub(crate) fn slice(&mut self) -> Result<&'b [u8]> {
         let length = self.number()?;
         self.take(length)
     }

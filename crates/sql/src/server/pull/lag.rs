@@ -63,6 +63,13 @@ fn stopped_warning(state: &Metastore, id: &str, status: &str, actor: &Actor) -> 
     Diagnostic::warning("upstream_stopped", subject, format!("The result may be out of date: {cause}"))
 }
 
+/// How long a session wants to wait, if it says so.
+fn chosen_wait(settings: &Settings) -> Result<Option<Duration>, Fault> {
+    let Some(value) = settings.get(LAG_WAIT) else { return Ok(None) };
+    let wait = value.trim().parse().ok().map(Duration::from_millis).filter(|wait| *wait <= MAX_WAIT);
+    wait.map(Some).ok_or_else(|| Fault::request(format!("{LAG_WAIT}={value}: expected 0 to {}", MAX_WAIT.as_millis())))
+}
+
 impl Engine {
     /// Warns about an upstream query that is paused or has failed, without a request to the brokers.
     pub(super) fn halted_writer(&self, topic: &str, keeper: Option<&str>, actor: &Actor) -> Option<Diagnostic> {
@@ -136,9 +143,7 @@ impl Engine {
     }
 
     /// Waits while a view upstream of a topic switches to its replacement.
-    async fn await_switches(&self, topic: &str, settings: &Settings) -> Arc<Metastore> {
-        let wait =
-            settings.get(LAG_WAIT).and_then(|ms| ms.trim().parse().ok()).map_or(DEFAULT_WAIT, Duration::from_millis);
+    async fn await_switches(&self, topic: &str, wait: Duration) -> Arc<Metastore> {
         let began = Instant::now();
         loop {
             let state = self.journal.state();
@@ -178,7 +183,8 @@ impl Engine {
         settings: &Settings,
         actor: &Actor,
     ) -> Result<Vec<Diagnostic>, Fault> {
-        let state = Box::pin(self.await_switches(topic, settings)).await;
+        let chosen = chosen_wait(settings)?;
+        let state = Box::pin(self.await_switches(topic, chosen.unwrap_or(DEFAULT_WAIT))).await;
         let queries = upstream(&state, topic, keeper);
         // A new query's first commits need not cover all partitions and stages, so even a small lag can be all its
         // input.
@@ -192,16 +198,7 @@ impl Engine {
             visible
                 .filter_map(|query| begin::omission_warning(&state, &query.plan.id, &self.queries.settings_of(query))),
         );
-        let wait = match settings.get(LAG_WAIT) {
-            None if has_new => FIRST_WAIT,
-            None => DEFAULT_WAIT,
-            Some(value) => {
-                let wait = value.trim().parse().ok().map(Duration::from_millis).filter(|wait| *wait <= MAX_WAIT);
-                wait.ok_or_else(|| {
-                    Fault::request(format!("{LAG_WAIT}={value}: expected 0 to {}", MAX_WAIT.as_millis()))
-                })?
-            }
-        };
+        let wait = chosen.unwrap_or(if has_new { FIRST_WAIT } else { DEFAULT_WAIT });
         let mut levels = BTreeMap::<usize, Vec<Writer<'_>>>::new();
         for (id, depth) in queries {
             let Some(query) = state.queries.get(id) else { continue };

@@ -127,10 +127,11 @@ impl Work {
         self.count_memory()
     }
 
-    /// A table gets half of the memory that the operators leave, so that they can grow while its rows reach them.
+    /// A table gets half of the memory that the operators leave, so that they can grow while its rows reach them. It
+    /// gets most of it if they keep no rows.
     fn count_memory(&mut self) -> Result<(), String> {
         let (state, what) = self.batch.state_bytes();
-        let room = self.memory.limit().saturating_sub(state) / 2;
+        let room = self.memory.limit().saturating_sub(state) / 8 * if self.batch.is_row_wise { 7 } else { 4 };
         let table = self.scan.as_mut().map_or(0, |(_, scan)| scan.fit(room));
         self.memory.set((state + table, if table > state { "table rows" } else { what }), self.batch.ready_bytes())
     }

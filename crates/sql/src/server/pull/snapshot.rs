@@ -54,12 +54,14 @@ impl Cursor {
     }
 }
 
+/// It is small, because three threads read it, and each waits for its cache line.
 struct Entry {
     offset: i64,
     timestamp_ms: i64,
-    key: Option<Range<usize>>,
-    value: Option<Range<usize>>,
-    headers: Range<usize>,
+    /// The position of the key, which the value follows, and their lengths. That of null is -1.
+    start: usize,
+    lengths: [i32; 2],
+    headers: Range<u32>,
 }
 
 /// Decompressed records in one buffer, which another thread processes during the next fetch.
@@ -81,22 +83,25 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
+    /// Adds a record whose headers are those from `first_header` on.
+    fn append(&mut self, (offset, timestamp_ms): (i64, i64), parts: [Option<&[u8]>; 2], first_header: usize) {
+        let start = self.data.len();
+        parts.iter().flatten().for_each(|bytes| self.data.extend_from_slice(bytes));
+        let lengths = parts.map(|part| part.map_or(-1, |bytes| bytes.len() as i32));
+        let headers = first_header as u32..self.headers.len() as u32;
+        self.entries.push(Entry { offset, timestamp_ms, start, lengths, headers });
+    }
+
     fn push(&mut self, record: &RecordView<'_>, with_headers: bool) {
         let (start, first_header) = (self.data.len(), self.headers.len());
-        let mut append = |bytes: &[u8]| {
-            self.data.extend_from_slice(bytes);
-            self.data.len() - bytes.len()..self.data.len()
-        };
-        let (key, value) = (record.key.map(&mut append), record.value.map(&mut append));
         if with_headers {
             for (name, value) in record.headers {
                 self.bytes += size_of::<Header>() + name.len() + value.map_or(0, <[u8]>::len);
                 self.headers.push((Bytes::copy_from_slice(name), value.map(Bytes::copy_from_slice)));
             }
         }
+        self.append((record.offset, record.timestamp_ms), [record.key, record.value], first_header);
         self.bytes += size_of::<Entry>() + self.data.len() - start;
-        let headers = first_header..self.headers.len();
-        self.entries.push(Entry { offset: record.offset, timestamp_ms: record.timestamp_ms, key, value, headers });
     }
 
     /// Records of one partition that a lookup has found, in the order of their offsets.
@@ -104,27 +109,21 @@ impl Chunk {
         let mut chunk =
             Self { partition: records.first().map_or(0, |first| first.partition), counted, ..Self::default() };
         for ConsumerRecord { offset, timestamp_ms, key, value, headers, .. } in records {
-            let mut append = |bytes: &Bytes| {
-                chunk.data.extend_from_slice(bytes);
-                chunk.data.len() - bytes.len()..chunk.data.len()
-            };
-            let (key, value) = (key.as_ref().map(&mut append), value.as_ref().map(&mut append));
+            let first_header = chunk.headers.len();
             chunk.headers.extend(headers.iter().cloned());
-            let headers = chunk.headers.len() - headers.len()..chunk.headers.len();
-            chunk.entries.push(Entry { offset: *offset, timestamp_ms: *timestamp_ms, key, value, headers });
+            chunk.append((*offset, *timestamp_ms), [key.as_deref(), value.as_deref()], first_header);
         }
         chunk
     }
 
+    #[inline]
     pub(super) fn record(&self, index: usize) -> Option<Record<'_>> {
-        self.entries.get(index).map(|entry| Record {
-            partition: self.partition,
-            offset: entry.offset,
-            timestamp_ms: entry.timestamp_ms,
-            key: entry.key.clone().map(|range| &self.data[range]),
-            value: entry.value.clone().map(|range| &self.data[range]),
-            headers: &self.headers[entry.headers.clone()],
-        })
+        let Entry { offset, timestamp_ms, start, lengths, headers } = self.entries.get(index)?;
+        let mut rest = &self.data[*start..];
+        let mut take = |length: i32| rest.split_off(..usize::try_from(length).ok()?);
+        let (key, value) = (take(lengths[0]), take(lengths[1]));
+        let headers = &self.headers[headers.start as usize..headers.end as usize];
+        Some(Record { partition: self.partition, offset: *offset, timestamp_ms: *timestamp_ms, key, value, headers })
     }
 }
 

@@ -123,10 +123,11 @@ impl Engine {
             engine.check_unchanged(&own.0).ok()?;
             let index = engine.indexes.open(&choice.key, &own.0, false)?;
             let filter = RowFilter::new(&own.1, &index.fields, &engine.functions, &checks).ok()?;
-            Some((index, BTreeSet::from_iter(choice.values.iter().map(prefix)), filter))
+            let prefixes = choice.values.iter().map(|values| (prefix(values), values.len() == index.indexed.len()));
+            Some((BTreeSet::from_iter(prefixes), filter, index))
         };
         let planning = reading.filter.is_some().then(|| task::blocking("lookup planning", plan));
-        let Some((index, prefixes, filter)) = futures_util::future::OptionFuture::from(planning).await.flatten() else {
+        let Some((prefixes, filter, index)) = futures_util::future::OptionFuture::from(planning).await.flatten() else {
             return Ok(Lookup::Scan(None));
         };
         let check = match self.recent_check(asked, view, &index) {
@@ -152,8 +153,8 @@ impl Engine {
                 }
             };
             let entries = check.usable(&index, &locked)?;
-            for prefix in &prefixes {
-                entries.visit(prefix, index.fields.len(), &mut take).ok()?.continue_value()?;
+            for (prefix, is_whole) in &prefixes {
+                entries.visit((prefix, *is_whole), index.fields.len(), &mut take).ok()?.continue_value()?;
             }
             Some((rows, counted, check.warnings))
         };

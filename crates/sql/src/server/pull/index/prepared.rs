@@ -56,10 +56,9 @@ enum Operand {
 
 /// Whether values of two types are equal exactly if their [`prefix`] is.
 fn is_compared_by_bytes(column: &SqlType, parameter: &SqlType) -> bool {
-    let is_integer = |of: &SqlType| matches!(of, SqlType::Integer | SqlType::Bigint);
     is_comparable(column)
         && (column == parameter
-            || is_integer(column) && is_integer(parameter)
+            || column.is_integer() && parameter.is_integer()
             || column.is_decimal() && parameter.is_decimal())
 }
 
@@ -157,7 +156,7 @@ impl PreparedLookup {
         };
         check
             .usable(&index, &*index.entries.try_read()?)?
-            .visit(&key, index.fields.len(), &mut take)
+            .visit((&key, self.key.len() == index.indexed.len()), index.fields.len(), &mut take)
             .ok()?
             .continue_value()?;
         rows.retain(|row| self.equalities.iter().all(|(at, parameter)| is_equal(&row[*at], &parameters[*parameter])));
