@@ -1,18 +1,19 @@
-"""Apache Superset browses the tables of both servers, and fetches the data of charts."""
+"""Apache Superset browses the tables of both servers, fetches the data of charts, and draws one of a view."""
 
 import json
 import os
 import secrets
+import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from launcher import Process, free_port, request, run
+from launcher import ROOT, Process, free_port, request, run
 
 from .ottla_only import expect
-from .programs import CACHE, INSTALL_S
+from .programs import CACHE, HERE, INSTALL_S
 from .servers import Servers
 
 # Superset omits some of its dependencies, and fails with the latest versions of others.
@@ -47,12 +48,12 @@ CHARTS: list[tuple[str, dict[str, object]]] = [
 ]
 
 
-def start(directory: Path, cleanup: ExitStack) -> tuple[str, dict[str, str]]:
+def start(directory: Path, password: str, cleanup: ExitStack) -> tuple[str, dict[str, str]]:
     """Returns the URL of its API, and the headers of an administrator."""
     if not (program := CACHE / "superset" / "bin" / "superset").exists():
         run(PYTHON, "-m", "venv", program.parents[1])
         run(program.with_name("pip"), "install", "--quiet", *PACKAGES.split(), timeout=INSTALL_S)
-    config, password, port = directory / "superset_config.py", secrets.token_hex(), free_port()
+    config, port = directory / "superset_config.py", free_port()
     config.write_text(f"SECRET_KEY = '{secrets.token_hex()}'\nWTF_CSRF_ENABLED = False\n")
     env = {**os.environ, "SUPERSET_HOME": str(directory), "SUPERSET_CONFIG_PATH": str(config), "PYTHONPATH": ""}
     admin = f"fab create-admin --username a --firstname a --lastname a --email a@example.com --password {password}"
@@ -86,9 +87,27 @@ def results(api: str, headers: dict[str, str], name: str, url: str) -> Iterator[
         call("DELETE", f"dataset/{dataset}")
 
 
+def draw(api: str, headers: dict[str, str], password: str, database: int) -> None:
+    """Saves a bar chart of a materialized view, and opens it in a browser."""
+    table = {"database": database, "schema": "public", "table_name": "totals"}
+    dataset = request("POST", f"{api}/dataset/", table, headers=headers)["id"]
+    form = {"viz_type": "echarts_timeseries_bar", "x_axis": "item", "metrics": [total("n")], "row_limit": 100}
+    chart = {"slice_name": "Totals", "datasource_id": dataset, "datasource_type": "table", "params": json.dumps(form)}
+    saved = request("POST", f"{api}/chart/", chart | {"viz_type": form["viz_type"]}, headers=headers)["id"]
+    directory = Path(shutil.copytree(ROOT / "compat" / "console", CACHE / "browser", dirs_exist_ok=True))
+    run("npm", "ci", "--no-audit", "--no-fund", "--prefer-offline", cwd=directory, timeout=INSTALL_S)
+    env = {**os.environ, "PASSWORD": password, "CHROMIUM": shutil.which("chromium") or "chromium"}
+    script, url = shutil.copy(HERE / "chart.js", directory), api.removesuffix("/api/v1")
+    run("node", script, url, saved, CACHE / "chart.png", env=env, timeout=INSTALL_S)
+
+
 def charts(servers: Servers, directory: Path) -> None:
     with ExitStack() as cleanup:
-        of = partial(results, *start(directory, cleanup))
+        password = secrets.token_hex()
+        api, headers = start(directory, password, cleanup)
+        of = partial(results, api, headers)
         expected = list(of("PostgreSQL", servers.postgresql))
         for ours, theirs in zip(of("Ottla", servers.ottla), expected, strict=True):
             expect(ours, theirs)
+        databases = request("GET", f"{api}/database/", headers=headers)["result"]
+        draw(api, headers, password, next(one["id"] for one in databases if one["database_name"] == "Ottla"))

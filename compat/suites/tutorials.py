@@ -4,6 +4,7 @@ The argument is the directory in which `pages.py` and `rust_builds.py` have buil
 """
 
 import json
+import re
 import shlex
 import shutil
 import signal
@@ -119,9 +120,20 @@ def client_versions() -> None:
     assert json.loads((ROOT / "compat/node/platformatic/package.json").read_text())["dependencies"][package] == node
 
 
-def passes(name: str, test: Callable[[], object]) -> bool:
+def check_psql(page: str) -> None:
+    """Runs the psql command in the text of a page, which returns three rows."""
+    (command,) = re.findall(r"`(psql .*?)`", (ROOT / page).read_text())
+    wait_until(f"{command} prints its rows", partial(prints, command, "(3 rows)"))
+
+
+def quick_start() -> None:
+    run(str(ROOT / ".ci/quick-start"))
+    check_psql("README.md")
+
+
+def passes(name: str, test: Callable[[], object], command: str = "server") -> bool:
     try:
-        with running(f"{name}-server", Path(name), "ottla", "server") as server:
+        with running(f"{name}-server", Path(name), "ottla", command) as server:
             server.wait_for_output("ready: ")
             test()
     except Exception:
@@ -140,7 +152,7 @@ def main(applications: Path) -> int:
     path = f"{Path.cwd()}/bin:{ENVIRONMENT['PATH']}"
     ENVIRONMENT.clear()
     ENVIRONMENT.update(HOME=str(Path.cwd()), PATH=path)
-    results = [passes("quick-start", partial(run, str(ROOT / ".ci/quick-start")))]
+    results = [passes("quick-start", quick_start), passes("tour", partial(check_psql, "docs/start/tour.md"), "demo")]
     pipelines = {
         "csv": partial(follow, "start/csv-to-postgresql.md"),
         "live-view": partial(recipe, LIVE_VIEW, applications / "live-view"),
