@@ -146,6 +146,11 @@ fn mysql_reads_altered_rows_again(make: Make) {
     Runtime::new(2).unwrap().block_on(async {
         let Some(mysql) = Mysql::start(make).await else { return };
         let run = |sql: &str| mysql.run(sql);
+        // Without GTIDs, the snapshots are blocking.
+        if make == Make::Mysql {
+            run("SET GLOBAL gtid_mode = IF(@@gtid_mode = 'ON', 'ON_PERMISSIVE', 'OFF'); SET GLOBAL gtid_mode = OFF_PERMISSIVE;
+                 SET GLOBAL gtid_mode = OFF");
+        }
         run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, s VARCHAR(5)); INSERT INTO t VALUES (1, 1, 2, 's')");
         let mut stream = Stream::of_mysql(&mysql);
         stream.unset(SETTING).await;
@@ -163,6 +168,16 @@ fn mysql_reads_altered_rows_again(make: Make) {
         stream.stop().await;
         run("ALTER TABLE t ADD h INT NOT NULL DEFAULT 0; ALTER TABLE t ADD g INT AS (id + 2) STORED");
         assert_eq!(stream.expect("r1").await[0].value["after"]["g"], 3);
+        if make == Make::MariaDb {
+            expect_only_changes(&mut stream, run).await;
+            stream.stop().await;
+            run("CREATE TABLE t2 (id INT PRIMARY KEY); ALTER TABLE t DROP h");
+            let lock = Lock::take(mysql.client(), "LOCK TABLES t WRITE");
+            run("INSERT INTO t2 VALUES (3)");
+            stream.expect("c3").await;
+            drop(lock);
+            stream.expect("r1").await;
+        }
     });
 }
 
