@@ -18,7 +18,7 @@ NUMBERS = ["id", "qty", "big", "price", "total", "ratio"]
 NUMERIC_EXPRESSIONS = {
     "qty": ["qty % 3", "qty / 2", "-qty", "ABS(qty)", "COALESCE(qty, 0)", "id + qty", "CAST(qty AS DOUBLE)"],
     "price": ["price * qty", "price + total", "price - 0.005", "price * 1.19", "ABS(price)", "price::INT"],
-    "ratio": ["ratio * qty", "ratio + 1", "(ratio * 512)::BIGINT"],
+    "ratio": ["ratio * qty", "ratio + 1", "(ratio::DOUBLE * 512)::BIGINT"],
     "paid": ["CASE WHEN paid THEN 1 ELSE 0 END", "CASE WHEN qty > 2 THEN qty END"],
     "address": ["address->zip"],
 }

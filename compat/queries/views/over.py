@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from .expressions import Expressions, Scope
-from .model import NUMBERS, TIMES, Column, Type, clause, duration, of_type, window_bounds
+from .model import TIMES, Column, Type, clause, duration, of_type, window_bounds
 
 
 class Over:
@@ -93,7 +93,7 @@ class Over:
             return self.with_ties([])
         if kind < 5:
             return f"{self.total} {self.extent('ROWS')}"
-        candidates = of_type(self.visible, *NUMBERS, *TIMES, Type.EXTREME_INTEGER)
+        candidates = of_type(self.visible, Type.INTEGER, *TIMES, Type.EXTREME_INTEGER)
         if kind < 8 or not candidates:
             frame = ["", self.extent("RANGE", None), self.extent("GROUPS")][kind % 3]
             return f"{self.with_ties(self.make.some(self.rest, 1, 2))} {frame}"

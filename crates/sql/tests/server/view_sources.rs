@@ -189,3 +189,17 @@ fn the_stores_of_a_source_table_have_the_latest_row_of_a_key_in_several_partitio
         sql.server.stop().await;
     });
 }
+
+#[test]
+fn functions_with_one_window_see_tied_rows_in_the_same_order() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        let query = "COUNT(*) FROM (SELECT ROW_NUMBER() OVER w AS n, NTILE(20) OVER w AS tile, LAG(g) OVER w AS lagged,
+            LAST_VALUE(g) OVER (w ROWS BETWEEN 1 PRECEDING AND 1 PRECEDING) AS previous,
+            ROW_NUMBER() OVER w = 1 AND g <> FIRST_VALUE(g) OVER (w RANGE 1 PRECEDING) AS has_other_first
+            FROM GENERATE_SERIES(1, 20) AS s (g) WINDOW w AS (ORDER BY g / 100)) t
+            WHERE n = tile AND lagged IS NOT DISTINCT FROM previous AND NOT has_other_first";
+        check(&sql, json!({}), &[(query, "[20]")]).await;
+        sql.server.stop().await;
+    });
+}

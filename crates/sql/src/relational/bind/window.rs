@@ -33,6 +33,21 @@ fn complete(window: &Window, named: &[(String, Window)]) -> Result<Window> {
     Ok(window)
 }
 
+fn sorts_alike(one: &Window, other: &Window) -> bool {
+    let keys = |window: &Window| Window { frame: None, ..window.clone() };
+    let (one, other) = (keys(one), keys(other));
+    one == other && one.operands().zip(other.operands()).all(|(left, right)| is_same(left, right))
+}
+
+fn has_range_offset(window: &Window) -> bool {
+    let has_offset =
+        |bound: &FrameBound| matches!(bound, FrameBound::Preceding(Some(_)) | FrameBound::Following(Some(_)));
+    window
+        .frame
+        .iter()
+        .any(|frame| frame.units == FrameUnits::Range && (has_offset(&frame.start) || has_offset(&frame.end)))
+}
+
 impl Binder<'_> {
     /// Resolves the names in a call with `OVER`.
     pub(super) fn window_call(&mut self, over: &WindowCall, context: Context<'_>) -> Result<Expression> {
@@ -50,45 +65,67 @@ impl Binder<'_> {
     /// Adds an operator for each distinct window, and replaces the window functions by their columns.
     pub(super) fn window_functions(&mut self, mut node: Node, expressions: Vec<&mut Expression>) -> Result<Node> {
         let is_call = |part: &Expression| matches!(part, Expression::Over(_));
-        let calls = find_all(expressions.iter().map(|one| &**one), is_call, MAX_FUNCTIONS);
+        let mut calls = find_all(expressions.iter().map(|one| &**one), is_call, MAX_FUNCTIONS);
         self.count_nodes(3 * calls.len())?;
-        let (mut groups, mut ids) = (Vec::<(Over, Vec<_>)>::new(), Vec::new());
+        // The other functions of a window take the sort key that such a frame has converted.
+        calls.sort_by_key(|call| !matches!(call, Expression::Over(over) if has_range_offset(&over.window)));
+        let (mut windows, mut ids) = (Vec::<(Over, _)>::new(), Vec::new());
         for written in &calls {
             let Expression::Over(written) = written else { continue };
             let mut operands = written.call.operands().chain(written.window.operands());
             operands.try_for_each(|operand| self.refuse_aggregates("another window function", operand))?;
-            let (mut over, sql_type);
-            (node, over, sql_type) = self.window_function(node, written)?;
+            let (over, sql_type);
+            let is_shared = |call: &Expression| matches!(call, Expression::Over(other) if sorts_alike(&other.window, &written.window));
+            let shared = calls.iter().zip(&windows).find(|(call, _)| is_shared(call)).map(|(_, (over, _))| over);
+            (node, over, sql_type) = self.window_function(node, written, shared)?;
             let defined = self.symbols.define(&written.call.name, sql_type)?;
             ids.push(column(&defined.0));
-            let shape = |one: &Over| (one.partition.clone(), one.order.clone(), one.reads_partitions());
-            match groups.iter_mut().find(|(known, _)| shape(known) == shape(&over)) {
-                Some((known, columns)) => {
+            windows.push((over, defined));
+        }
+        // Two operators could put tied rows in different orders, so the functions that can tell share one.
+        let counts_rows = |one: &Over| one.functions.iter().any(WindowFunction::counts_rows);
+        let is_alike = |one: &Over, other: &Over| one.partition == other.partition && one.order == other.order;
+        let shares = |one: &Over, other: &Over| is_alike(one, other) && counts_rows(one) && counts_rows(other);
+        let reads_partitions = Vec::from_iter(windows.iter().map(|(one, _)| {
+            one.reads_partitions() || windows.iter().any(|(other, _)| other.reads_partitions() && shares(one, other))
+        }));
+        let mut groups = Vec::<(Over, Vec<_>, bool)>::new();
+        for ((mut over, defined), reads) in windows.into_iter().zip(reads_partitions) {
+            match groups.iter_mut().find(|(known, _, own)| is_alike(known, &over) && *own == reads) {
+                Some((known, columns, _)) => {
                     known.functions.append(&mut over.functions);
                     columns.push(defined);
                 }
-                None => groups.push((over, vec![defined])),
+                None => groups.push((over, vec![defined], reads)),
             }
         }
         // Only the last operator can be limited by a condition on its rank.
-        groups.sort_by_key(|(over, _)| over.functions.iter().all(WindowFunction::is_ranking));
+        groups.sort_by_key(|(over, ..)| over.functions.iter().all(WindowFunction::is_ranking));
         for expression in expressions.into_iter().filter(|_| !calls.is_empty()) {
             let replace = &mut |part: &_| calls.iter().position(|known| is_same(known, part)).map(|at| ids[at].clone());
             *expression = rewrite(expression, replace);
         }
-        Ok(groups.into_iter().fold(node, |node, (over, added)| node.append(Kind::Over(over), added)))
+        Ok(groups.into_iter().fold(node, |node, (over, added, _)| node.append(Kind::Over(over), added)))
     }
 
-    /// Computes the operands of one function. Returns its window, and the type of its result.
+    /// Computes the operands of one function. Returns its window, and the type of its result. `shared` has the keys
+    /// of that window, if another function has computed them.
     fn window_function(
         &mut self,
         node: Node,
         WindowCall { call, window }: &WindowCall,
+        shared: Option<&Over>,
     ) -> Result<(Node, Over, SqlType)> {
         let mut window = window.clone();
         let frame = self.frame(&mut window)?;
-        let (node, partition) = self.symbols.keys(node, window.partition_by)?;
-        let (node, order) = self.sort_keys(node, window.order_by)?;
+        let (node, partition, order) = match shared {
+            Some(shared) => (node, shared.partition.clone(), shared.order.clone()),
+            None => {
+                let (node, partition) = self.symbols.keys(node, window.partition_by)?;
+                let (node, order) = self.sort_keys(node, window.order_by)?;
+                (node, partition, order)
+            }
+        };
         let (node, function, sql_type) = if self.symbols.functions.is_aggregate(&call.name) {
             if call.is_distinct || !call.order_by.is_empty() && !call.name.starts_with("PERCENTILE") {
                 return refuse(

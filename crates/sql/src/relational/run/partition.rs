@@ -110,8 +110,14 @@ impl Partition<'_> {
                 _ if call.function.needs_values() => self.read_each_frame(call, *frame),
                 _ => Ok(self.slide(call, *frame)),
             },
-            Function::RowNumber | Function::Rank | Function::DenseRank | Function::Offset { .. } => {
-                Err("The plan of the query is not valid".to_owned())
+            Function::RowNumber => each(&|index| Value::Bigint(index as i64 + 1)),
+            Function::Rank => each(&|index| Value::Bigint(self.peers(index).start as i64 + 1)),
+            Function::DenseRank => each(&|index| Value::Bigint(self.groups[index] as i64 + 1)),
+            Function::Offset { column, offset, default } => {
+                each(&|index| match index.checked_add_signed(*offset as isize).and_then(|other| self.rows.get(other)) {
+                    Some(other) => other[*column].clone(),
+                    None => default.map_or(Value::Null, |default| self.rows[index][default].clone()),
+                })
             }
         }
     }
