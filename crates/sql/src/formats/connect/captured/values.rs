@@ -45,8 +45,8 @@ pub(super) fn read(column: &Field, schema: &Schema, data: &ConnectValue) -> Resu
     let (Field { name, sql_type: wanted }, own) = (column, sql_type(schema));
     if own != *wanted && *data != ConnectValue::Null && !(own.is_integer() && wanted.is_integer()) {
         return Err(invalid(format!(
-            "The column {name} has the type {wanted}, but a row was captured with {own}. Drop the views that use it, and \
-             create them again after a new snapshot of the table"
+            "The column {name} has the type {wanted}, but a row was captured with {own}. After a new snapshot of the \
+             table, only a new view that skips the older events can use it"
         )));
     }
     value(wanted, schema, data).map_err(|cause| invalid(format!("The column {name} cannot be read: {cause}")))
