@@ -128,8 +128,11 @@ fn postgresql_reads_altered_rows_again() {
         }
 
         stream.stop().await;
-        run("ALTER TABLE t ALTER id TYPE bigint");
-        stream.expect("r1").await;
+        run("ALTER TABLE t ALTER id TYPE bigint USING id + 100");
+        stream.stops(&["primary key of table public.t,", SETTING]).await;
+        stream.set(SETTING, "false").await;
+        expect_only_changes(&mut stream, run).await;
+        stream.unset(SETTING).await;
         expect_only_changes(&mut stream, run).await;
         stream.stop().await;
         run("ALTER TABLE t ALTER id TYPE bigint USING id + 100");

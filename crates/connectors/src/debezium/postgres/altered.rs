@@ -44,8 +44,8 @@ fn identity(column: &RelationColumn) -> (&str, u32) {
     (&column.name, if column.type_id == VARCHAR { TEXT } else { column.type_id })
 }
 
-/// The digests of a table's columns and labels, and the hashes of its versions, of its files, and of the types and
-/// versions of its key. See [`Definition`].
+/// The digests of a table's columns and labels, and the hashes of its versions, of its files, and of the names and
+/// versions of its key columns. See [`Definition`].
 type Summary = (Digest, Digest, u32, u32, [u32; 2]);
 
 /// The summary of a table whose rows the log has shown to be outdated. No definition matches it.
@@ -70,7 +70,7 @@ struct Definition {
     versions: Vec<String>,
     /// Identifies the files of the table and its partitions.
     files: String,
-    /// The types and the versions of the columns in the primary key.
+    /// The names and the versions of the columns in the primary key.
     key: [Vec<String>; 2],
 }
 
@@ -100,10 +100,10 @@ impl Definition {
             || !begins_with(&self.labels, labels)
     }
 
-    /// Whether the key was converted to its own type, which only makes sense with new values.
-    fn changes_keys(&self, (.., files, [types, versions]): Summary) -> bool {
-        let (.., new_files, [new_types, new_versions]) = self.summary();
-        !self.key[0].is_empty() && types == new_types && versions != new_versions && files != new_files
+    /// Whether the key was converted. The catalog does not tell whether that has kept its values.
+    fn changes_keys(&self, (.., files, [names, versions]): Summary) -> bool {
+        let (.., new_files, [new_names, new_versions]) = self.summary();
+        !self.key[0].is_empty() && names == new_names && versions != new_versions && files != new_files
     }
 }
 
@@ -165,7 +165,7 @@ impl Catalog {
              FROM tree JOIN pg_catalog.pg_class c ON c.oid = relid \
              JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum > 0 AND NOT attisdropped GROUP BY 1, 2) \
              SELECT root, a.attname, atttypid, attnum, COALESCE(d.oid::text, a.xmin::text), filled, files, e.oid, \
-             enumlabel, (SELECT atttypmod FROM pg_catalog.pg_index \
+             enumlabel, EXISTS (SELECT FROM pg_catalog.pg_index \
              WHERE indrelid = root AND indisprimary AND attnum = ANY(indkey)) FROM parts \
              JOIN pg_catalog.pg_attribute a ON attrelid = root AND a.attname = parts.attname \
              LEFT JOIN pg_catalog.pg_attrdef d ON adrelid = root AND adnum = attnum \
@@ -175,9 +175,9 @@ impl Catalog {
             escape_literal(&settings.publication),
             escape_literal(&format!("{{{oids}}}"))
         );
-        let mut columns: BTreeMap<(u32, usize), (String, String, bool, String)> = BTreeMap::new();
+        let mut columns: BTreeMap<(u32, usize), (String, String, bool, Option<String>)> = BTreeMap::new();
         for row in session.rows(&sql).await? {
-            let [oid, name, kind, number, version, filled, files, label_id, label, key_modifier] =
+            let [oid, name, kind, number, version, filled, files, label_id, label, is_key] =
                 std::array::from_fn(|index| text(&row, index).unwrap_or_default());
             let (oid, number) = (oid.parse().unwrap_or_default(), number.parse().unwrap_or_default());
             let Some((id, definition)) = tables.get_mut(&oid) else { continue };
@@ -186,17 +186,20 @@ impl Catalog {
             }
             let column = RelationColumn { name: name.to_owned(), type_id: kind.parse().unwrap_or(0), modifier: 0 };
             let column = format!("{number} {:?}", identity(&column));
-            columns.insert((oid, number), (column, version.to_owned(), filled == "t", key_modifier.to_owned()));
+            columns.insert(
+                (oid, number),
+                (column, version.to_owned(), filled == "t", (is_key == "t").then(|| name.to_owned())),
+            );
             files.clone_into(&mut definition.files);
             let label = format!("{label_id} {label}");
             if !label_id.is_empty() && definition.labels.last() != Some(&label) {
                 definition.labels.push(label);
             }
         }
-        for ((oid, _), (column, version, is_filled, key_modifier)) in columns {
+        for ((oid, _), (column, version, is_filled, key_name)) in columns {
             let Some((_, definition)) = tables.get_mut(&oid) else { continue };
-            if !key_modifier.is_empty() {
-                definition.key[0].push(format!("{column} {key_modifier}"));
+            if let Some(name) = key_name {
+                definition.key[0].push(name);
                 definition.key[1].push(version.clone());
             }
             definition.columns.push(column);
@@ -272,9 +275,9 @@ impl Altered {
         for id in catalog.altered(stored, Definition::changes_keys) {
             if settings.common.snapshots_altered(&id, settings.snapshot)? {
                 return Err(DataError::new(format!(
-                    "ALTER TABLE has rewritten the primary key of table {id}, and its topic and copies still have the \
-                     former keys. Delete the topic, empty the copies, and set snapshot.altered.tables=false until the \
-                     task has continued; then take a snapshot of the table"
+                    "ALTER TABLE has rewritten the primary key of table {id}, and a snapshot would not delete former \
+                     keys. Set snapshot.altered.tables=false until the task has continued. If the keys have new values, \
+                     first delete the topic and empty the copies. If any values have changed, take a snapshot afterward"
                 )));
             }
         }
