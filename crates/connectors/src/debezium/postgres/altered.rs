@@ -175,7 +175,7 @@ impl Catalog {
             escape_literal(&settings.publication),
             escape_literal(&format!("{{{oids}}}"))
         );
-        let mut columns: BTreeMap<(u32, usize), (String, String, bool, Option<String>)> = BTreeMap::new();
+        let mut columns: BTreeMap<(u32, usize), _> = BTreeMap::new();
         for row in session.rows(&sql).await? {
             let [oid, name, kind, number, version, filled, files, label_id, label, is_key] =
                 std::array::from_fn(|index| text(&row, index).unwrap_or_default());
