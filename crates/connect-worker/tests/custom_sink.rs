@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::data::java_text;
@@ -133,6 +134,43 @@ fn stopping_the_worker_flushes_and_commits() {
         assert_eq!(written("stopped"), [0, 1]);
         let committed = node.admin().await.group_offsets("connect-sink").await.unwrap();
         assert_eq!(Vec::from_iter(committed.values().map(|at| at.offset)), [2]);
+    });
+}
+
+#[test]
+fn pending_records_are_committed_before_their_partitions_move_but_not_when_the_task_is_idle() {
+    with_node(|node| async move {
+        node.create("moved", 2).await;
+        for partition in [0, 1] {
+            node.produce_to("moved", Some(partition), &["a", "b", &format!("end of {partition}")]).await;
+        }
+        let offsets = node.path("connect.offsets");
+        let properties = [("offset.storage.file.filename", offsets.as_str()), ("offset.flush.interval.ms", "600000")];
+        let plugins = Plugins(&[&BUFFERING, &ottla_connectors::file::FileStreamSink]);
+        let worker = node.worker_with(plugins, Mode::Standalone(Vec::new()), &properties).await;
+        let config = json!({ "connector.class": "Buffering", "topics": "moved" });
+        assert_eq!(send(worker.address(), "PUT /connectors/sink/config", &config).await.status, 201);
+        let has_all = async || ["end of 0", "end of 1"].iter().all(|value| RECEIVED.lock().contains(*value));
+        eventually("the task has the records", has_all).await;
+        let admin = node.admin().await;
+        let committed =
+            async |group| Vec::from_iter(admin.group_offsets(group).await.unwrap().values().map(|at| at.offset));
+        let config = json!({ "connector.class": "FileStreamSink", "topics": "moved", "file": node.path("out") });
+        assert_eq!(send(worker.address(), "PUT /connectors/later/config", &config).await.status, 201);
+        eventually("a later sink has become idle", async || committed("connect-later").await == [3, 3]).await;
+        assert!(committed("connect-sink").await.is_empty() && written("moved").is_empty());
+
+        let mut other = node.consumer("connect-sink", &[("auto.offset.reset", "earliest")]).await;
+        other.subscribe(["moved"]).unwrap();
+        eventually("another member has a partition", async || {
+            let again = other.poll(Duration::from_millis(50)).await.unwrap();
+            assert!(again.is_empty(), "records were written before");
+            other.assignment().len() == 1
+        })
+        .await;
+        assert_eq!((committed("connect-sink").await, written("moved")), (vec![3, 3], vec![0, 1, 2]));
+        other.close().await.unwrap();
+        worker.stop().await;
     });
 }
 

@@ -1,7 +1,5 @@
 //! A standalone worker between files and topics.
 
-use std::time::Duration;
-
 use ottla_connect_api::config::Config;
 use ottla_connect_worker::runtime::Mode;
 use ottla_env::fs;
@@ -183,7 +181,7 @@ fn a_connector_pauses_stops_and_goes_on() {
 }
 
 #[test]
-fn a_task_commits_what_it_has_written_before_its_partitions_move() {
+fn an_idle_sink_commits_before_the_flush_interval_ends() {
     with_node(|node| async move {
         let (output, offsets) = (node.path("out.txt"), node.path("connect.offsets"));
         node.create("lines", 2).await;
@@ -196,19 +194,14 @@ fn a_task_commits_what_it_has_written_before_its_partitions_move() {
         let worker = node.worker(Mode::Standalone(vec![Config(sink)]), &properties).await;
         let written = async || fs::read_to_string(&output).unwrap_or_default().lines().count();
         eventually("all lines are written", async || written().await == 6).await;
-        assert!(node.admin().await.group_offsets("connect-sink").await.unwrap().is_empty());
-        let mut other = node.consumer("connect-sink", &[("auto.offset.reset", "earliest")]).await;
-        other.subscribe(["lines"]).unwrap();
-        eventually("another member has a partition", async || {
-            let again = other.poll(Duration::from_millis(50)).await.unwrap();
-            assert!(again.is_empty(), "records were written before");
-            other.assignment().len() == 1
-        })
-        .await;
-        let committed = node.admin().await.group_offsets("connect-sink").await.unwrap();
-        assert_eq!(committed.values().map(|committed| committed.offset).collect::<Vec<_>>(), [3, 3]);
-        other.close().await.unwrap();
+        let admin = node.admin().await;
+        let has_committed = async |expected: [i64; 2]| {
+            admin.group_offsets("connect-sink").await.unwrap().values().map(|at| at.offset).eq(expected)
+        };
+        eventually("the lines are committed", async || has_committed([3, 3]).await).await;
+        node.produce_to("lines", Some(1), &["d"]).await;
+        eventually("a later line is committed", async || has_committed([3, 4]).await).await;
         worker.stop().await;
-        assert_eq!(written().await, 6);
+        assert_eq!(written().await, 7);
     });
 }

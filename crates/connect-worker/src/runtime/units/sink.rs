@@ -42,6 +42,8 @@ use writes::Writes;
 
 /// One wait for records.
 const POLL: Duration = Duration::from_secs(1);
+/// A task that receives no records for this long commits, so that its group's lag does not include written records.
+const IDLE: Duration = Duration::from_secs(1);
 /// Time to close a task after its lease has expired, possibly because the target does not respond.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -65,6 +67,8 @@ struct Sink<'c> {
     class: &'static str,
     /// Whether records were put since the last commit.
     is_dirty: bool,
+    /// When the task becomes idle. `None` if it has been idle since its last records.
+    idle_at: Option<Instant>,
     /// Whether the task had its own offsets at the last batch. After a canceled call, it cannot be asked.
     keeps_offsets: bool,
     topics: BTreeSet<Arc<str>>,
@@ -155,6 +159,7 @@ pub(super) async fn run(
         task: plugin.sink(config.clone()).map_err(TaskError::needs_operator)?,
         class: plugin.class(),
         is_dirty: false,
+        idle_at: None,
         keeps_offsets: false,
         topics: BTreeSet::new(),
         topic_ids: TopicIds::default(),
@@ -295,13 +300,17 @@ impl Sink<'_> {
         }
     }
 
-    /// Puts records, and commits them if they complete a limited batch.
+    /// Puts records. Commits if they complete a limited batch, or if the task has become idle without pending records.
     async fn put_batch(&mut self, records: Vec<ConsumerRecord>) -> Result<(), TaskError> {
-        let began = Instant::now();
+        let (began, has_records) = (Instant::now(), !records.is_empty());
         self.batches.add(records.len());
         self.put(records).await?;
         self.batches.spend(began.elapsed());
-        if self.batches.room() == 0 { self.commit().await } else { Ok(()) }
+        if has_records {
+            self.idle_at = Some(Instant::now() + IDLE);
+        }
+        let is_idle = self.idle_at.take_if(|at| *at <= began && self.unjudged.is_empty()).is_some();
+        if is_idle || self.batches.room() == 0 { self.commit().await } else { Ok(()) }
     }
 
     fn pause(&mut self, is_paused: bool) {
