@@ -117,6 +117,18 @@ impl KeyColumns {
         }
         Ok(places)
     }
+
+    /// The names of the columns in the keys of a table's records.
+    pub(crate) fn names<'c>(
+        &self,
+        id: &TableId,
+        columns: &[&'c str],
+        primary_key: Vec<&'c str>,
+    ) -> Result<Vec<&'c str>, DataError> {
+        let places = self.places(id, columns.iter().copied())?;
+        let named = Vec::from_iter(places.into_iter().filter_map(|place| columns.get(place).copied()));
+        Ok(if named.is_empty() { primary_key } else { named })
+    }
 }
 
 #[cfg(test)]

@@ -203,7 +203,7 @@ impl Common {
     }
 
     /// Whether a table gets a new snapshot after DDL has changed its rows.
-    pub(crate) fn snapshots_altered(&self, id: &TableId, mode: SnapshotMode) -> Result<bool, DataError> {
+    fn snapshots_altered(&self, id: &TableId, mode: SnapshotMode) -> Result<bool, DataError> {
         let is_allowed = self.snapshots_altered && mode != SnapshotMode::Never && !self.signals.is_table(id);
         Ok(is_allowed && self.snapshots_all_rows(id)?)
     }
@@ -217,6 +217,19 @@ impl Common {
             warnings::TABLE_ALTERED.report_and_log(&id.to_string());
         }
         Ok(repeats)
+    }
+
+    /// Fails if a table whose key has been converted would get a snapshot, after which each row could have two keys.
+    pub(crate) fn check_converted_key(&self, id: &TableId, mode: SnapshotMode) -> Result<(), DataError> {
+        if !self.snapshots_altered(id, mode)? {
+            return Ok(());
+        }
+        Err(DataError::new(format!(
+            "ALTER TABLE has converted the key of table {id}, and a snapshot would not delete former keys. Set \
+             snapshot.altered.tables=false until the task has continued. If the keys have new values or are serialized \
+             differently, first delete the topic and empty the copies. If any keys or values have changed, take a \
+             snapshot afterward"
+        )))
     }
 
     /// Whether events of an operation are left out.

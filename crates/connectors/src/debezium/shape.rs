@@ -245,9 +245,6 @@ impl Shape {
         now_ms: i64,
         mut fields: impl FnMut() -> (Value, Value),
     ) -> Vec<Record> {
-        if self.skips_unchanged(common, &change) {
-            return Vec::new();
-        }
         let mut records = Vec::with_capacity(1);
         for event in self.events(change).into_iter().flatten() {
             if common.skips(event.operation) {

@@ -129,14 +129,14 @@ fn postgresql_reads_altered_rows_again() {
 
         stream.stop().await;
         run("ALTER TABLE t ALTER id TYPE bigint USING id + 100");
-        stream.stops(&["primary key of table public.t,", SETTING]).await;
+        stream.stops(&["the key of table public.t,", SETTING]).await;
         stream.set(SETTING, "false").await;
         expect_only_changes(&mut stream, run).await;
         stream.unset(SETTING).await;
         expect_only_changes(&mut stream, run).await;
         stream.stop().await;
         run("ALTER TABLE t ALTER id TYPE bigint USING id + 100");
-        stream.stops(&["primary key of table public.t,", SETTING]).await;
+        stream.stops(&["the key of table public.t,", SETTING]).await;
 
         stream.set("snapshot.mode", "no_data").await;
         run("ALTER TABLE t DROP d");
@@ -185,3 +185,69 @@ fn mysql_reads_altered_rows_again(make: Make) {
 }
 
 with_both!(mysql_reads_altered_rows_again, mariadb_repeats_the_snapshot, mysql_repeats_the_snapshot);
+
+/// Expects the task to stop at a conversion of `t.code`, and to continue as its error says.
+async fn expect_stop(stream: &mut Stream, run: impl Fn(&str), converted: Value) {
+    stream.stops(&["the key of table", SETTING]).await;
+    stream.set(SETTING, "false").await;
+    for _ in 0..2 {
+        run("UPDATE t SET v = v + 1");
+        assert_eq!(stream.next().await.key["payload"], json!({ "code": converted }));
+    }
+    stream.unset(SETTING).await;
+    run("UPDATE t SET v = v + 1");
+    assert_eq!(stream.next().await.value["op"], "u");
+}
+
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn postgresql_stops_at_a_converted_column_of_the_message_key() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(postgres) = Postgres::start().await else { return };
+        let run = |sql: &str| postgres.run(sql);
+        run("CREATE TABLE t (id int PRIMARY KEY, code int, v int); ALTER TABLE t REPLICA IDENTITY FULL;
+             INSERT INTO t VALUES (1, 12, 0)");
+        let mut stream = Stream::of_postgres(&postgres);
+        stream.unset(SETTING).await;
+        stream.set("message.key.columns", "public.t:code").await;
+        stream.set("column.exclude.list", r"public\.t\.code").await;
+        stream.set("skip.messages.without.change", "true").await;
+        stream.expect("r").await;
+        stream.stop().await;
+        run("UPDATE t SET v = v; ALTER TABLE t ALTER id TYPE int USING id + 1");
+        assert_eq!(stream.expect("r").await[0].value["after"]["id"], 2);
+        run("UPDATE t SET v = 1");
+        stream.expect("u").await;
+
+        // The task reads the former columns in the log before it compares the catalog.
+        run("BEGIN; ALTER TABLE t SET (fillfactor = 90); UPDATE t SET v = 2;
+             ALTER TABLE t ALTER code TYPE bigint USING code + 1, ALTER v TYPE bigint; COMMIT");
+        stream.expect("u").await;
+        expect_stop(&mut stream, run, json!(13)).await;
+    });
+}
+
+fn mysql_stops_at_a_converted_key(make: Make) {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(mysql) = Mysql::start(make).await else { return };
+        let run = |sql: &str| mysql.run(sql);
+        run("CREATE TABLE t (code DECIMAL(4,1) PRIMARY KEY, v INT); INSERT INTO t VALUES (12.4, 0)");
+        let mut stream = Stream::of_mysql(&mysql);
+        stream.unset(SETTING).await;
+        stream.set("decimal.handling.mode", "string").await;
+        stream.set("skip.messages.without.change", "true").await;
+        stream.set("column.exclude.list", r".*\.hidden").await;
+        let key = stream.next().await.key;
+        run("ALTER TABLE t MODIFY code DECIMAL(6,1), ADD hidden INT");
+        assert_eq!(stream.expect("r").await[0].key, key);
+        run("UPDATE t SET hidden = 1; UPDATE t SET v = 1; ALTER TABLE t MODIFY code DECIMAL(6,0)");
+        assert_eq!(stream.expect("u").await[0].value["after"]["v"], 1);
+        expect_stop(&mut stream, run, json!("12")).await;
+
+        stream.set("message.key.columns", ".*.t:code").await;
+        run("ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (hidden); ALTER TABLE t MODIFY code INT NOT NULL");
+        expect_stop(&mut stream, run, json!(12)).await;
+    });
+}
+
+with_both!(mysql_stops_at_a_converted_key, mariadb_stops_at_a_key_conversion, mysql_stops_at_a_key_conversion);

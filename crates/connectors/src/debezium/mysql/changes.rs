@@ -392,11 +392,12 @@ impl<'c> Changes<'c> {
                 // The record of the signal has the position after it.
                 self.obey(&signal).await?;
             }
-            if !table.shape.skips_unchanged(&self.settings.common, &change) {
-                self.snapshots.pass(&table.id, &table.shape, &change);
-            }
             let from = self.tracker.position();
             self.tracker.change(|position| position.row = number + 1);
+            if table.shape.skips_unchanged(&self.settings.common, &change) {
+                continue;
+            }
+            self.snapshots.pass(&table.id, &table.shape, &change);
             let mut to = self.tracker.position();
             let source = |position: &_| place.source(self.settings, &table.id, position);
             self.records

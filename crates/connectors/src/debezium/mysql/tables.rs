@@ -5,7 +5,7 @@ mod alter;
 use std::collections::BTreeMap;
 
 use super::super::names::TableId;
-use super::ddl::{Ddl, has_charset, of_bytes};
+use super::ddl::{Alteration, Ddl, has_charset, of_bytes};
 use super::defaults::DefaultValue;
 use super::kind::{options, quoted_option};
 
@@ -194,6 +194,12 @@ impl Tables {
     /// The character set of new tables.
     fn charset(&self, database: &str) -> String {
         self.charsets.get(database).unwrap_or(&self.server_charset).clone()
+    }
+
+    /// The layout that a table would have after alterations. `None` if it is not as they expect it.
+    pub(super) fn after(&self, id: &TableId, alterations: &[Alteration]) -> Option<Layout> {
+        let mut layout = self.get(id)?.clone();
+        alter::apply(&mut layout, alterations.to_vec(), &self.charset(&id.schema)).map(|_| layout)
     }
 
     /// Does what a statement has done on the server.

@@ -48,8 +48,8 @@ fn identity(column: &RelationColumn) -> (&str, u32) {
 /// versions of its key columns. See [`Definition`].
 type Summary = (Digest, Digest, u32, u32, [u32; 2]);
 
-/// The summary of a table whose rows the log has shown to be outdated. No definition matches it.
-const OUTDATED: Summary = ((u16::MAX as usize, 0), (0, 0), 0, 0, [0; 2]);
+/// Replaces the digest of the columns of a table whose rows the log has shown to be outdated. No definition matches it.
+const OUTDATED: Digest = (u16::MAX as usize, 0);
 
 /// The summary of a table of which only the number of columns is known, because it is newer than the last comparison.
 fn of_new_table(columns: usize) -> Summary {
@@ -70,7 +70,7 @@ struct Definition {
     versions: Vec<String>,
     /// Identifies the files of the table and its partitions.
     files: String,
-    /// The names and the versions of the columns in the primary key.
+    /// The names and the versions of the columns in the keys of records, which need not be captured.
     key: [Vec<String>; 2],
 }
 
@@ -89,7 +89,7 @@ impl Definition {
     /// Whether a row may differ from its last event. `VACUUM FULL` changes only the files, and `SET DEFAULT` only a
     /// version, but a statement that computes new values changes both.
     fn changes_rows(&self, known @ (columns, labels, versions, files, _): Summary) -> bool {
-        if known != OUTDATED && known == of_new_table(columns.0) {
+        if columns != OUTDATED && known == of_new_table(columns.0) {
             return self.filled > columns.0;
         }
         let (_, _, new_versions, new_files, _) = self.summary();
@@ -176,32 +176,38 @@ impl Catalog {
             escape_literal(&format!("{{{oids}}}"))
         );
         let mut columns: BTreeMap<(u32, usize), _> = BTreeMap::new();
+        // The name and the version of each column of a table, and whether it is in the primary key.
+        let mut declared: BTreeMap<u32, BTreeMap<usize, (String, String, bool)>> = BTreeMap::new();
         for row in session.rows(&sql).await? {
             let [oid, name, kind, number, version, filled, files, label_id, label, is_key] =
                 std::array::from_fn(|index| text(&row, index).unwrap_or_default());
             let (oid, number) = (oid.parse().unwrap_or_default(), number.parse().unwrap_or_default());
             let Some((id, definition)) = tables.get_mut(&oid) else { continue };
+            declared.entry(oid).or_default().insert(number, (name.to_owned(), version.to_owned(), is_key == "t"));
             if !settings.common.columns.has(id, name)? {
                 continue;
             }
             let column = RelationColumn { name: name.to_owned(), type_id: kind.parse().unwrap_or(0), modifier: 0 };
             let column = format!("{number} {:?}", identity(&column));
-            columns.insert(
-                (oid, number),
-                (column, version.to_owned(), filled == "t", (is_key == "t").then(|| name.to_owned())),
-            );
+            columns.insert((oid, number), (column, version.to_owned(), filled == "t"));
             files.clone_into(&mut definition.files);
             let label = format!("{label_id} {label}");
             if !label_id.is_empty() && definition.labels.last() != Some(&label) {
                 definition.labels.push(label);
             }
         }
-        for ((oid, _), (column, version, is_filled, key_name)) in columns {
-            let Some((_, definition)) = tables.get_mut(&oid) else { continue };
-            if let Some(name) = key_name {
-                definition.key[0].push(name);
+        for (oid, all) in declared {
+            let Some((id, definition)) = tables.get_mut(&oid) else { continue };
+            let names = Vec::from_iter(all.values().map(|(name, ..)| name.as_str()));
+            let primary_key = all.values().filter(|(.., is_key)| *is_key).map(|(name, ..)| name.as_str()).collect();
+            let key = settings.common.keys.names(id, &names, primary_key)?;
+            for (name, version, _) in all.values().filter(|(name, ..)| key.contains(&name.as_str())) {
+                definition.key[0].push(name.clone());
                 definition.key[1].push(version.clone());
             }
+        }
+        for ((oid, _), (column, version, is_filled)) in columns {
+            let Some((_, definition)) = tables.get_mut(&oid) else { continue };
             definition.columns.push(column);
             definition.versions.push(version);
             if is_filled {
@@ -247,7 +253,10 @@ pub(super) fn note(
     let declared = try_filter(now, is_captured)?;
     let columns = try_filter(&logged.columns, is_captured)?;
     if !declared.into_iter().map(identity).take(columns.len()).eq(columns.iter().copied().map(identity)) {
-        update(stored, true, [(logged.id, OUTDATED)]);
+        // The rest of the summary still tells whether the key was converted.
+        let known = stored.as_ref().and_then(|known| known.tables.get(&logged.id).copied());
+        let (_, labels, versions, files, key) = known.unwrap_or_default();
+        update(stored, true, [(logged.id, (OUTDATED, labels, versions, files, key))]);
     } else if stored.as_ref().is_some_and(|known| !known.tables.contains_key(&logged.id)) {
         update(stored, true, [(logged.id, of_new_table(columns.len()))]);
     }
@@ -273,13 +282,7 @@ impl Altered {
         }
         let catalog = Catalog::read(session, settings, tables).await?;
         for id in catalog.altered(stored, Definition::changes_keys) {
-            if settings.common.snapshots_altered(&id, settings.snapshot)? {
-                return Err(DataError::new(format!(
-                    "ALTER TABLE has rewritten the primary key of table {id}, and a snapshot would not delete former \
-                     keys. Set snapshot.altered.tables=false until the task has continued. If the keys have new values, \
-                     first delete the topic and empty the copies. If any values have changed, take a snapshot afterward"
-                )));
-            }
+            settings.common.check_converted_key(&id, settings.snapshot)?;
         }
         if catalog.altered(stored, Definition::changes_rows).is_empty() {
             catalog.store(stored);

@@ -459,9 +459,10 @@ impl<'c> Changes<'c> {
         let before = self.position.clone();
         self.position.advance(kind, lsn);
         let Some((table, change)) = change else { return Ok(()) };
-        if !table.shape.skips_unchanged(&self.settings.common, &change) {
-            self.snapshots.pass(&table.id, &table.shape, &change);
+        if table.shape.skips_unchanged(&self.settings.common, &change) {
+            return Ok(());
         }
+        self.snapshots.pass(&table.id, &table.shape, &change);
         let source = |position: &_| self.place.source(position, Some(&table.id));
         let positions = (&before, &mut *self.position);
         let change = (change, absence.header());

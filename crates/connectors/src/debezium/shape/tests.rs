@@ -75,8 +75,7 @@ fn a_deleted_row_has_a_tombstone_and_skipped_operations_have_no_records() {
     assert_eq!(made(&[], &moved), 3, "the old row with its tombstone, and the new one");
     assert_eq!(made(&[("tombstones.on.delete", "false")], &moved), 2);
     assert_eq!(made(&[("skipped.operations", "d")], &moved), 1);
-    let same = Change::Update(Some(row("a", 1)), row("a", 1));
-    assert_eq!((made(&[], &same), made(&[("skip.messages.without.change", "true")], &same)), (1, 0));
+    assert_eq!(made(&[], &Change::Update(Some(row("a", 1)), row("a", 1))), 1);
 }
 
 #[test]

@@ -70,7 +70,13 @@ impl Changes<'_> {
     /// Applies a statement to the table definitions.
     async fn define(&mut self, database: &str, sql: &str, ddl: Ddl) -> Result<(), CaptureError> {
         self.unlogged = Unlogged::default();
-        let altered = altered::table(&ddl, self.known.tables(), self.settings)?;
+        let converted = altered::converted_key(&ddl, self.known.tables(), self.settings)?;
+        if let Some(id) = &converted {
+            // This also ends a catch-up, because the interrupted snapshot has written the former keys.
+            let checked = self.settings.common.check_converted_key(id, self.settings.snapshot);
+            checked.inspect_err(|_| self.records.output.need_user())?;
+        }
+        let altered = altered::table(&ddl, self.known.tables(), self.settings)?.or(converted);
         let told = self.known.run(ddl, (database, sql), &self.tracker.after()).await?;
         if let Some(id) = altered.filter(|_| self.records.catch_up.is_none()) {
             self.repeat_snapshot(&id)?;
