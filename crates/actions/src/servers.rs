@@ -146,6 +146,8 @@ impl Asking {
         match status {
             200..300 if body.is_empty() => Ok(Value::Null),
             200..300 => serde_json::from_slice(&body).map_err(|error| self.silent(&error)),
+            // A proxy's page does not say which server is down.
+            502..=504 if serde_json::from_slice::<Value>(&body).is_err() => Err(self.silent(&refusal(status, &body))),
             _ => Err(refusal(status, &body)),
         }
     }

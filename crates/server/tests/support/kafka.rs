@@ -75,6 +75,16 @@ impl Drop for Session {
     }
 }
 
+/// A program that runs beside the test, and is killed when it is dropped.
+pub struct Jvm(Child);
+
+impl Drop for Jvm {
+    fn drop(&mut self) {
+        // It has ended if this fails.
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
 impl Tools {
     /// None is said, for the runner to count.
     pub fn found(what: &str) -> Option<Self> {
@@ -131,6 +141,14 @@ impl Tools {
             .unwrap();
         let answers = BufReader::new(jvm.stdout.take().unwrap());
         Session { jvm, answers }
+    }
+
+    /// Starts a standalone Connect worker with the file connectors.
+    pub fn connect_worker(&self, properties: &Path) -> Jvm {
+        let mut java = Command::new("java");
+        java.args(["-Xmx256M", "-XX:TieredStopAtLevel=1", "-cp", &format!("{}/*", self.0.display())]);
+        java.arg("org.apache.kafka.connect.cli.ConnectStandalone").arg(properties);
+        Jvm(java.stdout(Stdio::null()).spawn().unwrap())
     }
 
     /// Runs a tool, which may fail.
