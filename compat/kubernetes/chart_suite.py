@@ -183,7 +183,7 @@ class Plaintext(WithServers):
         pod_runner.held.update([second.name, third.name])
         second.kill()
         wait_for("the fencing", lambda: any(broker["fenced"] for broker in release.describe()["brokers"]))
-        self.assert_upgrade_refused("pod.annotations.restart=now", "broker 1 is down or out of sync")
+        self.assert_upgrade_refused("pod.annotations.restart=now", "broker 1 is fenced")
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": survivor.name}}
         with self.assertRaisesRegex(ApiError, "disruption budget"):
             api(f"/api/v1/namespaces/plain/pods/{survivor.name}/eviction", "POST", eviction)

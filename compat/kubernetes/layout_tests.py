@@ -131,7 +131,7 @@ class DedicatedControllers(Layout):
         pod_runner.held.add(first.name)
         release.kubectl(f"delete pod {first.name}")
         wait_for("the lag of the controller", is_behind)
-        self.assert_upgrade_refused("controllers.pod.labels.a=b", "controller 9000 is down or out of sync")
+        self.assert_upgrade_refused("controllers.pod.labels.a=b", "voter 9000 is down")
         pod_runner.held.clear()
         release.wait_for_rollout()
         self.assert_rolls("controllers.pod.labels.a=b", "controller")

@@ -104,9 +104,6 @@ class Release:
         return json.loads(self.ottla("cluster describe -o json"))
 
     def drain(self, broker: int) -> None:
-        self.ottla(
-            f"kafka-configs --alter --entity-type brokers --entity-name {broker} --add-config cordoned.log.dirs=*"
-        )
         self.ottla(f"cluster drain {broker} --execute")
 
     def wait_for_balancing(self, client: Json, topic: str, broker: int) -> None:

@@ -22,7 +22,10 @@ mod flow;
 mod groups;
 mod hidden_topics;
 mod letters;
+mod moves;
+mod nodes;
 mod partitions;
+mod permissions;
 mod preview;
 mod reassignments;
 mod records;
@@ -47,6 +50,8 @@ pub use command::command;
 #[doc(hidden)]
 pub use connectors::{given_secrets, without_secrets};
 #[doc(hidden)]
+pub use delays::due_times;
+#[doc(hidden)]
 pub use preview::{OUTDATED, topic_ids};
 #[doc(hidden)]
 pub use sql::{DESCRIBE_SOURCES, rows, sql_definitions};
@@ -58,6 +63,8 @@ pub const ACTIONS: &[&[Action]] = &[
     topics::ACTIONS,
     partitions::ACTIONS,
     reassignments::ACTIONS,
+    moves::ACTIONS,
+    nodes::ACTIONS,
     uses::ACTIONS,
     flow::ACTIONS,
     traffic::ACTIONS,

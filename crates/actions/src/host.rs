@@ -5,7 +5,6 @@ use std::fmt::Debug;
 
 use ottla_admin::report::GroupHistory;
 use ottla_records::Records;
-use serde_json::Value;
 
 use crate::fault::Fault;
 use crate::servers::Servers;
@@ -30,8 +29,6 @@ pub trait Host: Debug + Send + Sync {
     fn config_origins(&self) -> BTreeMap<String, String>;
     /// Earlier lags of a group that the node coordinates: Unix time in milliseconds, and records.
     fn lag_trend(&self, group: &str) -> Vec<(i64, i64)>;
-    /// The last rebalances of a group; null unless the node coordinates it.
-    fn rebalances(&self, group: &str) -> Value;
     /// The samples of groups that earlier requests for this cluster have taken.
     #[doc(hidden)]
     fn group_history(&self) -> GroupHistory {

@@ -7,6 +7,7 @@ pub mod collect;
 pub mod facts;
 pub mod finding;
 
+use ottla_security::ssl::served::ServedCertificate;
 use serde::Serialize;
 
 use crate::units::count;
@@ -20,6 +21,28 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Questions without an answer.
     pub not_checked: Vec<String>,
+    /// What the listeners of the brokers present.
+    pub certificates: Vec<NodeCertificate>,
+}
+
+/// The certificate of one listener of a node.
+#[derive(Debug, Serialize)]
+pub struct NodeCertificate {
+    pub node: String,
+    #[serde(flatten)]
+    pub certificate: ServedCertificate,
+}
+
+impl Report {
+    /// Runs all checks.
+    #[must_use]
+    pub fn of(facts: &Facts, not_checked: Vec<String>) -> Self {
+        let certificates = facts.certificates.iter().flat_map(|of_node| {
+            let served = of_node.served.iter().cloned();
+            served.map(|certificate| NodeCertificate { node: of_node.node.clone(), certificate })
+        });
+        Self { findings: checks::run(facts), not_checked, certificates: certificates.collect() }
+    }
 }
 
 /// One line with what was checked, and the numbers of findings and of checks that could not run.

@@ -24,3 +24,10 @@ pub enum AdminError {
     #[error("{0}: {1}")]
     Partial(String, #[source] Box<AdminError>),
 }
+
+/// For the steps of `ottla_balance`, in which every error but the client's is a failed check.
+impl From<anyhow::Error> for AdminError {
+    fn from(error: anyhow::Error) -> Self {
+        error.downcast().map_or_else(|error| Self::Invalid(format!("{error:#}")), Self::Client)
+    }
+}

@@ -17,10 +17,16 @@ mod error;
 #[doc(hidden)]
 pub mod explain;
 #[doc(hidden)]
+pub mod moves;
+#[doc(hidden)]
 pub mod node_http;
 pub mod offsets;
 pub mod redrive;
+#[doc(hidden)]
+pub mod removal;
 pub mod report;
+#[doc(hidden)]
+pub mod restart;
 #[doc(hidden)]
 pub mod security;
 #[doc(hidden)]
@@ -29,5 +35,7 @@ pub mod topics;
 pub mod transactions;
 #[doc(hidden)]
 pub mod units;
+#[doc(hidden)]
+pub mod voters;
 
 pub use error::AdminError;

@@ -3,6 +3,7 @@
 mod attention;
 mod balance;
 mod brokers;
+mod client_traffic;
 mod clients;
 mod cluster;
 pub(crate) mod dead_letters;
@@ -19,7 +20,7 @@ mod map;
 mod min_isr;
 mod offsets;
 mod partition;
-mod polling;
+pub(crate) mod polling;
 mod positions;
 mod readers;
 mod retention;
@@ -32,8 +33,10 @@ mod verdict;
 
 pub use attention::{Alert, Attention};
 pub use balance::{Balance, BalancedBroker, PartitionMove, balance};
+pub use client_traffic::{ClientRow, ClientTraffic, client_traffic};
 pub use clients::{Clients, ClientsOfTopic, TopicClient};
 pub use cluster::{Broker, Cluster, Replica, UnhealthyPartition, cluster, cluster_with_quorum_error};
+pub use ends::emptied;
 pub use events::{ClusterEvent, LastEvents, events};
 pub use group::{
     Group, GroupPartition, LagDoubts, described_group, described_group_within, group, membership, streams_membership,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_client::admin::LogDirDescription;
 use ottla_client::{Admin, TopicPartition};
 use serde::Serialize;
 
@@ -105,12 +106,15 @@ impl Layout {
 pub async fn sizes(admin: &Admin, brokers: BTreeSet<i32>) -> Sizes {
     let mut sizes = Sizes::new();
     for broker in brokers {
-        let dirs = admin.describe_log_dirs(broker).await.unwrap_or_default();
-        let replicas = dirs.into_iter().flat_map(|dir| dir.replicas).filter(|(_, replica)| !replica.is_future);
-        let of_it = replicas.map(|(partition, replica)| (partition, u64::try_from(replica.size_bytes).unwrap_or(0)));
-        sizes.insert(broker, of_it.collect());
+        sizes.insert(broker, sizes_in(admin.describe_log_dirs(broker).await.unwrap_or_default()));
     }
     sizes
+}
+
+/// Sizes of the replicas in the log directories of a broker.
+pub fn sizes_in(dirs: Vec<LogDirDescription>) -> BTreeMap<TopicPartition, u64> {
+    let replicas = dirs.into_iter().flat_map(|dir| dir.replicas).filter(|(_, replica)| !replica.is_future);
+    replicas.map(|(partition, replica)| (partition, u64::try_from(replica.size_bytes).unwrap_or(0))).collect()
 }
 
 #[cfg(test)]

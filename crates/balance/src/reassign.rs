@@ -1,10 +1,13 @@
 //! The steps and safety checks of a reassignment, shared by `ottla cluster` and the console.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use futures_util::future::join_all;
 use ottla_client::admin::DescribedBroker;
 use ottla_client::{Admin, Error, TopicPartition};
+use ottla_env::time;
 
 use crate::layout::Layout;
 use crate::mismatch::{self, Values};
@@ -26,19 +29,36 @@ pub struct Proposal {
     pub moves: Vec<Move>,
 }
 
-/// The brokers with these ids, or all active brokers without ids. Fails for a fenced or unknown broker.
-pub fn targets(brokers: &[DescribedBroker], ids: &[i32]) -> anyhow::Result<Vec<Target>> {
+/// The active brokers that accept no new replicas. One that does not respond in time is not among them.
+pub async fn cordoned(admin: &Admin, brokers: &[DescribedBroker]) -> BTreeSet<i32> {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    let mut requests = Vec::new();
+    for id in brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id) {
+        requests.push(async move {
+            matches!(time::timeout(TIMEOUT, admin.is_cordoned(id)).await, Ok(Ok(true))).then_some(id)
+        });
+    }
+    join_all(requests).await.into_iter().flatten().collect()
+}
+
+/// The brokers with these ids, or without ids all that accept new replicas. Fails for a fenced, cordoned or unknown
+/// broker.
+pub async fn targets(admin: &Admin, brokers: &[DescribedBroker], ids: &[i32]) -> anyhow::Result<Vec<Target>> {
+    let cordoned = cordoned(admin, brokers).await;
     for id in ids {
         match brokers.iter().find(|broker| broker.id == *id) {
             Some(broker) if broker.is_fenced => {
                 bail!("broker {id} is fenced, so it cannot copy replicas; start it first")
+            }
+            Some(_) if cordoned.contains(id) => {
+                bail!("broker {id} is cordoned; to give it replicas, run `ottla cluster drain {id} --cancel` first")
             }
             Some(_) => {}
             None => bail!("the cluster has no broker {id}"),
         }
     }
     let is_target = |broker: &&DescribedBroker| match ids.is_empty() {
-        true => !broker.is_fenced,
+        true => !broker.is_fenced && !cordoned.contains(&broker.id),
         false => ids.contains(&broker.id),
     };
     Ok(brokers.iter().filter(is_target).map(|broker| Target { id: broker.id, rack: broker.rack.clone() }).collect())
@@ -47,7 +67,7 @@ pub fn targets(brokers: &[DescribedBroker], ids: &[i32]) -> anyhow::Result<Vec<T
 /// Spreads topics over the brokers `ids`, optionally with a new replication factor. An empty list selects all.
 pub async fn propose(admin: &Admin, topics: &[String], ids: &[i32], factor: Option<usize>) -> anyhow::Result<Proposal> {
     let brokers = admin.describe_cluster().await?.brokers;
-    let targets = targets(&brokers, ids)?;
+    let targets = targets(admin, &brokers, ids).await?;
     let active: Vec<i32> = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id).collect();
     let layout = Layout::of(admin, active).await?;
     for topic in topics {

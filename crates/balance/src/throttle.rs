@@ -12,7 +12,8 @@ pub const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.rep
 const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 /// The topic property with the replicas whose leaders are throttled.
 pub const LEADERS: &str = "leader.replication.throttled.replicas";
-const FOLLOWERS: &str = "follower.replication.throttled.replicas";
+/// The topic property with the replicas that are throttled as followers.
+pub const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 
 /// The replicas of a topic that a throttle holds for, each as `partition:broker`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -105,6 +106,14 @@ pub async fn set_log_dirs(admin: &Admin, brokers: &BTreeSet<i32>, rate: i64) -> 
 /// When a configuration cannot be altered.
 pub async fn remove(admin: &Admin, topics: &BTreeSet<String>) -> anyhow::Result<()> {
     alter_brokers(admin, &RATES.map(|name| (name.to_owned(), ConfigChange::Delete))).await?;
+    remove_replicas(admin, topics).await
+}
+
+/// Removes the throttled replicas of these topics, and keeps the limits of the brokers.
+///
+/// # Errors
+/// When a configuration cannot be altered.
+pub async fn remove_replicas(admin: &Admin, topics: &BTreeSet<String>) -> anyhow::Result<()> {
     let changes = [LEADERS, FOLLOWERS].map(|name| (name.to_owned(), ConfigChange::Delete));
     for topic in topics {
         admin.alter_configs(&ConfigResource::Topic(topic.clone()), &changes, false).await?;

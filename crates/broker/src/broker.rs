@@ -13,7 +13,7 @@ use crate::broker_context::BrokerContext;
 use crate::failover::Failover;
 use crate::fetch_session::FetchSessions;
 use crate::groups::heartbeats::Heartbeats;
-use crate::groups::{self, Groups, Rebalance};
+use crate::groups::{self, Groups};
 use crate::lifecycle::OwnRegistration;
 use crate::log_dirs::LogDirWatch;
 use crate::metrics::lag::LagWatch;
@@ -161,12 +161,6 @@ impl Broker {
     #[must_use]
     pub fn failover_publisher(&self) -> Arc<dyn MetadataPublisher> {
         Arc::clone(&self.failover) as _
-    }
-
-    /// The last rebalances of a group, the oldest first; `None` if another broker coordinates it.
-    #[must_use]
-    pub fn rebalances(&self, group: &str) -> Option<Vec<Rebalance>> {
-        self.groups.slot_of(group).ok()?.read(|shard| shard.rebalances(group)).ok()
     }
 
     /// Reads remote storage for consumers; `None` without remote storage.

@@ -136,7 +136,10 @@ impl RequestContext {
 
     /// Counts an error code of a response.
     pub fn count_error(&self, code: ErrorCode) {
-        self.server.counters.error(self.api, code);
+        if !code.is_none() {
+            self.server.counters.error(self.api, code);
+            self.connection.meter.error(code);
+        }
     }
 
     /// As [`Self::count_error`], for a code from the controller.

@@ -81,7 +81,7 @@ pub(crate) struct Request {
     pub(crate) api: ApiKey,
     pub(crate) version: i16,
     correlation_id: i32,
-    client_id: Option<Range<usize>>,
+    pub(crate) client_id: Option<Range<usize>>,
     body_at: usize,
 }
 

@@ -10,7 +10,6 @@ use ottla_coordinator::group::call::Call;
 use ottla_coordinator::group::config::{
     Bounded, ConsumerGroupConfig, GroupConfig, ShareGroupConfig, StreamsGroupConfig,
 };
-pub use ottla_coordinator::group::rebalances::Rebalance;
 use ottla_env::time;
 use ottla_metadata::MetadataView;
 use ottla_metadata::config::BrokerConfig;

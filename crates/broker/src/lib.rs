@@ -77,6 +77,8 @@ pub mod share;
 pub mod silent_brokers;
 mod sync_claim;
 pub mod telemetry;
+mod client_traffic;
+mod recent;
 mod topic_clients;
 pub mod topic_log_config;
 pub mod transactions;

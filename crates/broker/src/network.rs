@@ -5,6 +5,7 @@ pub mod connection;
 pub mod connection_counts;
 pub(crate) mod connection_rate;
 mod descriptors;
+mod handshake;
 mod in_flight;
 pub(crate) mod large_requests;
 pub(crate) mod listener_traffic;

@@ -3,7 +3,6 @@
 //! The table is in memory and bounded. When it is full, the topic with the most clients loses entries first, and within
 //! it the user and host with the most client IDs. A client that invents IDs therefore displaces only its own entries.
 
-mod recent;
 #[cfg(test)]
 mod tests;
 
@@ -20,8 +19,8 @@ use ottla_protocol::topic_clients::{self as field, Client};
 use parking_lot::Mutex;
 
 use crate::context::{ConnectionInfo, RequestContext};
+use crate::recent::Recent;
 use crate::security::Principal;
-use recent::Recent;
 
 /// Parts of the table with their own locks. A topic belongs to one.
 const SHARDS: usize = 8;
@@ -34,9 +33,9 @@ const HINTS: usize = 2_048;
 /// How long an entry is kept after its last use.
 const PERIOD_MS: i64 = 7 * 24 * 3_600_000;
 /// Longer client IDs are truncated.
-const MAX_CLIENT_ID_BYTES: usize = 200;
+pub(crate) const MAX_CLIENT_ID_BYTES: usize = 200;
 /// Longer names and versions of client libraries are truncated.
-const MAX_SOFTWARE_BYTES: usize = 50;
+pub(crate) const MAX_SOFTWARE_BYTES: usize = 50;
 
 /// Whether a client writes or reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +71,7 @@ impl<'a> Identity<'a> {
 }
 
 #[inline]
-fn truncated(text: &[u8], max: usize) -> &[u8] {
+pub(crate) fn truncated(text: &[u8], max: usize) -> &[u8] {
     text.get(..max).unwrap_or(text)
 }
 
@@ -97,7 +96,8 @@ struct Entry {
     /// The last connection. It has this user, host and software, and keeps another one from getting its address.
     connection: Weak<ConnectionInfo>,
     first_ms: i64,
-    recent: Recent,
+    /// Records and bytes.
+    recent: Recent<2>,
 }
 
 #[derive(Debug, Default)]
@@ -147,7 +147,7 @@ impl TopicClients {
         let shard = &mut *self.shard(used.topic).lock();
         match shard.hints.get(hint).and_then(|position| shard.entries.get_mut(usize::from(*position))) {
             Some(entry) if entry.connection.as_ptr() == connection && entry.is_for(client, used) => {
-                entry.recent.add(used.records, used.bytes, now_ms);
+                entry.recent.add([used.records, used.bytes], now_ms);
             }
             _ => shard.count(hint, client, used, now_ms, &*self.topic_exists),
         }
@@ -208,7 +208,7 @@ impl Shard {
         });
         self.hints.resize(HINTS, 0);
         if let (Some(entry), Some(hint)) = (self.entries.get_mut(position), self.hints.get_mut(hint)) {
-            entry.recent.add(used.records, used.bytes, now_ms);
+            entry.recent.add([used.records, used.bytes], now_ms);
             entry.connection = Arc::downgrade(client.connection);
             *hint = u16::try_from(position).unwrap_or_default();
         }
@@ -269,7 +269,7 @@ impl Entry {
 
     fn describe(&self, now_ms: i64) -> Client {
         let [library, version] = self.software.each_ref().map(|text| String::from_utf8_lossy(text));
-        let (recent_records, recent_bytes) = self.recent.totals(now_ms);
+        let [recent_records, recent_bytes] = self.recent.totals(now_ms).map(u64::cast_signed);
         Client {
             is_writer: self.role == Role::Writer,
             client_id: String::from_utf8_lossy(&self.client_id).into_owned(),

@@ -4,6 +4,7 @@ export const TITLES = {
   "advertised-localhost": "A listener advertises a loopback address",
   "shared-address": "Brokers share an address",
   "fenced-broker": "Brokers are down",
+  "reassignment": "A reassignment needs attention",
   "request-memory": "Request memory is exhausted",
   "unusable-listener": "A listener cannot use its properties",
   "unusable-directory": "A directory is unusable",

@@ -15,6 +15,8 @@ export const PAGES = {
   connectors: page("Connectors", "o", "Data", "list_connectors", "connectors"),
   sql: page("SQL", "q", "Data", "list_queries", "sql"),
   doctor: page("Doctor", "h", "Operations", "check_cluster", "doctor"),
+  maintenance: page("Maintenance", "e", "Operations", "list_moves", "maintenance"),
+  "client-traffic": page("Clients", "r", "Operations", "list_clients", "client-traffic"),
   "log-dirs": page("Storage", "l", "Operations", "list_log_dirs", "storage"),
   brokers: page("Configuration", "b", "Operations", "describe_broker_config", "configuration"),
   audit: page("Audit log", "i", "Operations", "search_audit_log", "audit"),
@@ -27,6 +29,9 @@ export const PAGES = {
   links: page("Cluster links", "n", "More", "list_links", "links"),
   clients: page("Client metrics", "m", "More", "list_client_metrics", "clients"),
 };
+
+/** The type of resource that the second part of an address names. */
+export const RESOURCES = { topics: "topic", flow: "topic", "dead-letters": "topic", groups: "group", schemas: "subject" };
 
 /** The sections that are collapsed until the user opens them or one of their pages. */
 export const COLLAPSED = ["Access", "More"];

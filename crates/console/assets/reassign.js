@@ -1,5 +1,5 @@
 // Reassignments of a topic: the dialog with its preview, and those in progress.
-import { api, bytes, check, count, empty, h, many, may, path, repeat, say, table } from "./dom.js";
+import { api, bytes, check, count, empty, h, link, many, may, path, repeat, say, table } from "./dom.js";
 import { act, button, reload } from "./act.js";
 
 const THROTTLED = "leader.replication.throttled.replicas";
@@ -53,7 +53,7 @@ export async function progress(topic, configs, signal) {
   const trouble = h("div"), hasChanged = async () => moving.length ? (await read()).length !== moving.length : !(await api(path("topics", topic))).configs[THROTTLED];
   repeat(signal, 3, async () => { if (await hasChanged() && !signal.aborted) reload(); }, { isDrawn: true, trouble });
   if (!moving.length) return h("div", { class: "notice warn head" }, "Replication is throttled for this topic, but no reassignment is in progress.", button("Remove throttle", "remove_replication_throttle", { topic }));
-  return [trouble, h("div", { class: "head" }, h("h2", {}, `Reassignment in progress: ${many(moving.length, "partition")} left${isThrottled ? ", throttled" : ""}`), button("Cancel reassignment", "cancel_reassignments", { topic }, { danger: true })),
+  return [trouble, h("div", { class: "head" }, h("h2", {}, `Reassignment in progress: ${many(moving.length, "partition")} left${isThrottled ? ", throttled" : ""}`), link("/maintenance", "Remaining time and throttle"), button("Cancel reassignment", "cancel_reassignments", { topic }, { danger: true })),
     table([{ name: "Partition", value: (m) => m.partition, number: true }, { name: "Adding", value: (m) => m.adding.join(", ") || "–" }, { name: "Removing", value: (m) => m.removing.join(", ") || "–" }], moving),
     h("h2", {}, "Partitions")];
 }

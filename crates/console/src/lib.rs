@@ -35,7 +35,7 @@ pub use clusters::{ClusterConfig, ConsoleConfig, start_clusters};
 pub use guard::Access;
 #[doc(hidden)]
 pub use node::Connecting;
-pub use node::{Admission, Check, ClientMetrics, Entrance, Figures, Node, Probe, Rebalance, Refusing};
+pub use node::{Admission, Check, ClientMetrics, Entrance, Figures, Node, Probe, Refusing};
 pub use ottla_actions::{Fault, Neighbour, Scope, Servers, catalog as actions, parameters};
 pub use ottla_admin::{acls, offsets, report};
 pub use server::{Options, start};

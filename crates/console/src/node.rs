@@ -9,7 +9,7 @@ use ottla_actions::Servers;
 use ottla_audit::AuditLog;
 use ottla_client::ClientConfig;
 use ottla_client::config::{ConfigError, TlsConfig};
-use ottla_client::rights::Rights;
+use ottla_client::rights::{Operation, Rights};
 use ottla_http::{Bearer, Login, Logins, User};
 use serde::Serialize;
 
@@ -69,17 +69,6 @@ pub struct ClientMetrics {
     pub pushed_ms: i64,
     /// Values by name, with attributes in braces.
     pub metrics: BTreeMap<String, f64>,
-}
-
-/// A rebalance of a group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Rebalance {
-    /// Milliseconds since the Unix epoch.
-    pub started_ms: i64,
-    /// Time until each member had its partitions; `None` while that is not so.
-    pub duration_ms: Option<i64>,
-    /// What caused it.
-    pub reason: String,
 }
 
 /// A Kafka listener that the console can use.
@@ -201,6 +190,10 @@ pub trait Node: Send + Sync + 'static {
     fn rights(&self) -> Option<Arc<dyn Rights>> {
         None
     }
+    /// Whether the ACLs allow a user at `client` an operation on at least one topic, existing or not.
+    fn allows_any_topic(&self, _user: &str, _groups: &[String], _client: IpAddr, _operation: Operation) -> bool {
+        true
+    }
     /// Why the console must not connect for a user at `client`, because that would bypass the host of an ACL.
     fn host_refusal<'a>(
         &'a self,
@@ -222,8 +215,6 @@ pub trait Node: Send + Sync + 'static {
     }
     /// Earlier lags of a group that this node coordinates: milliseconds since the Unix epoch, and records.
     fn lag_trend(&self, group: &str) -> Vec<(i64, i64)>;
-    /// The last rebalances of a group that this node coordinates, the oldest first; `None` if another node does.
-    fn rebalances(&self, group: &str) -> Option<Vec<Rebalance>>;
     /// Where this node has its static configuration from, by property: `server.properties:3`.
     fn config_origins(&self) -> BTreeMap<String, String>;
     /// Metrics that clients have pushed to this node.

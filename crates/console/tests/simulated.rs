@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_console::{Access, Check, ClientMetrics, Entrance, Figures, Node, Options, Probe, Rebalance};
+use ottla_console::{Access, Check, ClientMetrics, Entrance, Figures, Node, Options, Probe};
 use ottla_env::net::TcpStream;
 use ottla_env::sim::{Sim, host};
 use ottla_env::time;
@@ -33,10 +33,6 @@ impl Node for Alone {
 
     fn lag_trend(&self, _: &str) -> Vec<(i64, i64)> {
         Vec::new()
-    }
-
-    fn rebalances(&self, _: &str) -> Option<Vec<Rebalance>> {
-        None
     }
 
     fn config_origins(&self) -> BTreeMap<String, String> {

@@ -225,7 +225,7 @@ impl World {
     fn leave(&mut self, i: usize) {
         let client = self.clients[i].clone();
         let leaving = LeavingMember { member_id: client.member_id, group_instance_id: client.instance.clone() };
-        self.send(GroupRequest::Leave(LeaveRequest { group_id: GROUP.into(), members: vec![leaving] }));
+        self.send(GroupRequest::Leave(LeaveRequest { group_id: GROUP.into(), members: vec![leaving], reason: None }));
         self.clients[i] = Client { instance: client.instance, ..Client::default() };
     }
 

@@ -13,10 +13,8 @@ use ottla_broker::security::node_security::NodeSecurity;
 use ottla_broker::telemetry::PushedMetrics;
 use ottla_broker::{Broker, ServerContext};
 use ottla_client::config::TlsConfig;
-use ottla_client::rights::Rights;
-use ottla_console::{
-    Admission, Check, ClientMetrics, Connecting, Entrance, Figures, Node, Probe, Rebalance, Refusing, Servers,
-};
+use ottla_client::rights::{Operation, Rights};
+use ottla_console::{Admission, Check, ClientMetrics, Connecting, Entrance, Figures, Node, Probe, Refusing, Servers};
 use ottla_controller::QuorumController;
 use ottla_env::task::Workers;
 use ottla_env::time::{self, Instant};
@@ -88,6 +86,7 @@ pub(crate) struct Status {
     workers: Workers,
     /// When the workers were busy for how long.
     looks: Mutex<VecDeque<(Instant, Duration)>>,
+    reporter: metrics::reporter::Reporter,
 }
 
 impl std::fmt::Debug for Status {
@@ -134,6 +133,7 @@ impl Status {
             beat_ms: AtomicI64::new(time::monotonic_ms()),
             workers: Workers::current(),
             looks: Mutex::default(),
+            reporter: metrics::reporter::Reporter::default(),
         }
     }
 
@@ -336,6 +336,11 @@ impl Node for Status {
         if let Some(server) = self.server.get() {
             ottla_broker::metrics::write(server, self.broker.get().map(|broker| &**broker), &mut out);
         }
+        if self.config.roles.broker {
+            let image = self.broker.get().map(|broker| broker.image());
+            let registration = image.as_ref().and_then(|image| image.cluster.broker(self.config.node_id));
+            metrics::broker_state(registration.map(Arc::as_ref), self.is_stopping.load(Ordering::Relaxed), &mut out);
+        }
         if let Some(delay) = self.delay.get() {
             delay.metrics(&mut out);
         }
@@ -344,6 +349,8 @@ impl Node for Status {
         }
         if self.config.has_confluent_metric_names() {
             metrics::confluent::add_names(&mut out);
+        } else if self.config.has_reporter_metric_names() {
+            self.reporter.add_names(self.workers.busy(), &mut out);
         }
         out.into_text()
     }
@@ -444,6 +451,10 @@ impl Node for Status {
         rights(self.server.get()?, "console")
     }
 
+    fn allows_any_topic(&self, user: &str, groups: &[String], client: IpAddr, operation: Operation) -> bool {
+        self.server.get().is_none_or(|server| crate::rights::allows_any_topic(server, user, groups, client, operation))
+    }
+
     fn host_refusal<'a>(&'a self, user: &'a str, groups: &'a [String], client: IpAddr, local: IpAddr) -> Refusing<'a> {
         Box::pin(async move {
             self.host_acls.refusal(self.broker.get()?, &self.reach, (user, groups), (client, local)).await
@@ -457,16 +468,6 @@ impl Node for Status {
             .iter()
             .find(|lag| &*lag.group == group)
             .map_or_else(Vec::new, |lag| lag.trend.iter().copied().collect())
-    }
-
-    fn rebalances(&self, group: &str) -> Option<Vec<Rebalance>> {
-        let known = self.broker.get()?.rebalances(group)?.into_iter();
-        let shown = |r: ottla_broker::groups::Rebalance| Rebalance {
-            started_ms: r.started_ms,
-            duration_ms: r.duration_ms,
-            reason: r.reason,
-        };
-        Some(known.map(shown).collect())
     }
 
     fn config_origins(&self) -> BTreeMap<String, String> {

@@ -9,6 +9,9 @@ use crate::writer::Writer;
 /// Tag of the field.
 pub const TAG: u32 = crate::tagged_fields::GROUP_PROGRESS;
 
+/// Most partitions that a topic names in each list.
+pub const MAX_NAMED: usize = 3;
+
 /// The last sample of a group.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct GroupProgress {
@@ -57,13 +60,20 @@ pub struct TopicProgress {
     pub rates: Option<Rates>,
     /// The partitions that are behind on their own, which the totals of a busy topic can hide.
     pub backlog: Backlog,
+    /// The first [`MAX_NAMED`] stalled partitions, the longest wait first.
+    pub stalled: Vec<i32>,
+    /// Whether the group is reading a backlog, in any topic. Consumers read one partition at a time, so the others may
+    /// be waiting for their turn.
+    pub is_busy: bool,
 }
 
 /// The partitions whose records wait for longer than the commit interval explains.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Backlog {
     /// Their number.
     pub partitions: i64,
+    /// The first [`MAX_NAMED`] of them.
+    pub named: Vec<i32>,
     /// Their unread records.
     pub lag: i64,
     /// Absent until the group has committed in each of them for a minute.
@@ -132,12 +142,16 @@ impl TopicProgress {
         w.i64(self.backlog.partitions);
         w.i64(self.backlog.lag);
         Rates::encode(self.backlog.rates, &mut w);
+        w.bool(self.is_busy);
+        for partitions in [&self.stalled, &self.backlog.named] {
+            (0..MAX_NAMED).for_each(|index| w.i32(partitions.get(index).copied().unwrap_or(-1)));
+        }
         w.into_bytes()
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut r = Reader::new(bytes);
-        Some(Self {
+        let mut progress = Self {
             topic: r.string(true, "topic").ok()?.to_owned(),
             lag: r.i64().ok()?,
             lag_ms: Some(r.i64().ok()?).filter(|ms| *ms >= 0),
@@ -154,8 +168,20 @@ impl TopicProgress {
             has_lost_records: r.bool().ok()?,
             is_beyond_end: r.bool().ok()?,
             rates: Rates::decode(&mut r)?.known(),
-            backlog: Backlog { partitions: r.i64().ok()?, lag: r.i64().ok()?, rates: Rates::decode(&mut r)?.known() },
-        })
+            backlog: Backlog {
+                partitions: r.i64().ok()?,
+                lag: r.i64().ok()?,
+                rates: Rates::decode(&mut r)?.known(),
+                named: Vec::new(),
+            },
+            is_busy: r.bool().ok()?,
+            stalled: Vec::new(),
+        };
+        for partitions in [&mut progress.stalled, &mut progress.backlog.named] {
+            *partitions = (0..MAX_NAMED).map(|_| r.i32().ok()).collect::<Option<_>>()?;
+            partitions.retain(|partition| *partition >= 0);
+        }
+        Some(progress)
     }
 }
 
@@ -183,8 +209,8 @@ mod tests {
     fn a_sample_survives_a_round_trip_and_a_truncated_one_is_refused() {
         let rates = Some(Rates { read: 0.0, written: 2.5 });
         let topic = TopicProgress { topic: "t".into(), lag: 3, lag_ms: Some(0), rates, ..TopicProgress::default() };
-        let backlog = Backlog { partitions: 1, lag: 2, rates };
-        let topic = TopicProgress { held_back: 5, is_unsubscribed: true, backlog, ..topic };
+        let backlog = Backlog { partitions: 1, lag: 2, rates, named: vec![0] };
+        let topic = TopicProgress { held_back: 5, is_unsubscribed: true, backlog, stalled: vec![4, 2], ..topic };
         let progress = GroupProgress { age_ms: 4, is_partial: true, topics: vec![TopicProgress::default(), topic] };
         let field = progress.encode();
         assert_eq!(GroupProgress::decode(&field), Some(progress));

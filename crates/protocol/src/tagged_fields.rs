@@ -50,8 +50,8 @@ tagged_fields! {
     /// Whether the nodes agree on the properties that clients cannot read.
     CONFIG_COMPARISON = 10_002 in DescribeConfigsRequest, DescribeConfigsResponse;
 
-    /// The start time, duration and reason of the group's last rebalance.
-    LAST_REBALANCE = 10_000 in DescribeGroupsRequest, DescribeGroupsResponse.DescribedGroup;
+    /// The start times, durations and reasons of the group's recent rebalances.
+    REBALANCES = 10_001 in DescribeGroupsRequest, DescribeGroupsResponse.DescribedGroup;
 
     /// The size of a tiered partition including its remote segments, and why copies to remote storage fail.
     REMOTE_LOG_STATUS = 10_000 in DescribeLogDirsRequest, DescribeLogDirsResponse.DescribeLogDirsPartition;

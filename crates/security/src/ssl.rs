@@ -16,6 +16,8 @@ pub mod reloadable;
 #[doc(hidden)]
 pub mod renewal;
 mod restrictions;
+#[doc(hidden)]
+pub mod served;
 mod trust;
 
 pub use config::{CertificateNames, ClientAuth, SslConfig, SslError};

@@ -23,7 +23,7 @@ pub(crate) const UNREACHABLE: u8 = 5;
 pub(crate) const DAMAGE: u8 = 6;
 /// `log verify` found damage without loss of records.
 pub(crate) const REPAIRABLE: u8 = 7;
-/// `doctor` found something serious, or `migrate check` something that blocks.
+/// `doctor` found something serious, or `migrate check` or `cluster can-stop` something that blocks.
 pub(crate) const SERIOUS: u8 = 8;
 /// `apply --check` found differences.
 pub(crate) const DRIFT: u8 = 9;
@@ -41,7 +41,7 @@ reached
   6  `log verify` found corrupt records, or a backup is damaged
   7  `log verify` found problems, but no corrupt records
   8  \
-`doctor` or `migrate check` found a serious problem
+`doctor` or `migrate check` found a serious problem, or a node may not stop
   9  `apply --check` found differences";
 
 /// Prints the error with a hint, and returns its exit code.

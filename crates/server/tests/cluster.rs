@@ -25,7 +25,7 @@ use crate::command_line::Running;
 use crate::support::{binary, eventually, ottla, with_node};
 
 pub(crate) struct Cluster {
-    nodes: [Server; 3],
+    pub(crate) nodes: [Server; 3],
     clients: Clients,
     /// Addresses of the brokers.
     pub(crate) brokers: Vec<String>,
@@ -248,6 +248,8 @@ fn a_broker_is_drained_and_gets_its_share_again() {
         assert_eq!(cluster.replicas("t").await, before, "a plan changes nothing");
         cli(&["drain", "3", "--execute", "--throttle", "10MB"]);
         assert_eq!(cluster.replicas("t").await, [[2, 1], [1, 2], [2, 1], [1, 2]]);
+        assert!(cli(&["reassign"]).contains("already in place"), "a drained broker gets no replicas");
+        cli(&["drain", "3", "--cancel"]);
         cli(&["reassign", "--execute"]);
         let spread = cluster.replicas("t").await;
         assert!(

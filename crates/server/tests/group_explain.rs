@@ -59,7 +59,11 @@ fn the_members_the_lag_and_the_last_rebalance_of_a_group_are_told() {
             assert_eq!((&member["partitions"][0]["topic"], &member["lag"]), (&"t".into(), &2.into()), "{json}");
             assert!(member["lag_ms"].as_i64().unwrap() >= AGE_MS, "{json}");
             assert!(json["last_rebalance"]["duration_ms"].as_i64().is_some(), "{json}");
+            assert!(text.contains("t-0 is furthest behind"), "{text}");
             consumer.close().await.unwrap();
+            let json: Value = serde_json::from_str(&explain(&node, protocol, "json")).unwrap();
+            let reasons = Vec::from_iter(json["rebalances"].as_array().unwrap().iter().map(|one| &one["reason"]));
+            assert!(reasons.len() >= 2 && reasons[0].as_str().unwrap().contains("joined"), "{json}");
             let left = explain(&node, protocol, "table");
             assert!(
                 left.contains("no member is consuming t-0: the group has no members") && left.contains(" left"),

@@ -33,6 +33,8 @@ const REVERSIBLE: &[&str] = &[
     "resume_query",
     "pause_delay",
     "remove_replication_throttle",
+    "throttle_moves",
+    "unthrottle_moves",
 ];
 const TOPICS: &[&str] = &[
     "delete_records",
@@ -51,7 +53,8 @@ const SCHEMAS_AND_SQL: &[&str] =
     &["set_schema_level", "set_default_schema_level", "delete_schema", "run_sql", "terminate_query"];
 const CONNECTORS: &[&str] =
     &["configure_connector", "alter_connector_offsets", "reset_connector_offsets", "delete_connector"];
-const REASSIGNMENTS: &[&str] = &["reassign_partitions", "cancel_reassignments"];
+const REASSIGNMENTS: &[&str] =
+    &["reassign_partitions", "cancel_reassignments", "cancel_moves", "remove_node", "cancel_node_removal"];
 
 /// A time before all records, and its Unix time in milliseconds.
 const TIME: (&str, i64) = ("2026-01-31T12:30:00.000Z", 1_769_862_600_000);
@@ -327,6 +330,23 @@ fn reassignments_do_what_they_showed() {
         assert!(ottla_balance::reassign::start(&admin, &moves[1..]).await.unwrap().is_empty());
         assert_eq!(site.confirm(&shown).await["cancelled"], 1);
         assert_eq!(site.get("/topics/slow/reassignments").await[0]["partition"], 1);
+
+        let shown = site.preview("cancel_moves", json!({})).await;
+        assert!(ottla_balance::reassign::start(&admin, &moves[..1]).await.unwrap().is_empty());
+        assert_eq!(site.confirm(&shown).await["cancelled"], 1);
+        site.run("cancel_moves", json!({})).await;
+        site.run("delete_topic", json!({ "topic": "t" })).await;
+        let new_replica = async {
+            site.node.assign("new", &[&[2]]).await;
+            eventually("the broker knows the topic", async || {
+                admin.list_topics().await.unwrap().iter().any(|t| &*t.name == "new")
+            })
+            .await;
+        };
+        site.cross("remove_node", json!({ "node": 2 }), new_replica).await;
+        assert_eq!(site.get("/cordons").await["cordoned"], json!([2]));
+        site.confirm(&site.preview("cancel_node_removal", json!({ "node": 2 })).await).await;
+        assert_eq!(site.get("/cordons").await["cordoned"], json!([]));
         site.has_crossed(REASSIGNMENTS);
     });
 }

@@ -5,8 +5,6 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::{Parser, Subcommand};
-use ottla_client::{Error, ErrorCode};
-use ottla_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 
 use crate::connect::{Connect, Controllers};
 use crate::options::parse;
@@ -52,12 +50,7 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
     match options.verb {
         Verb::ClusterId => print(&format!("Cluster ID: {}\n", admin.describe_cluster().await?.cluster_id)),
         Verb::Unregister { id } => {
-            let request = UnregisterBrokerRequest { broker_id: id, ..Default::default() };
-            let response = admin.cluster().any_broker().await?.send(&request).await?;
-            let decoded = response.decode()?;
-            if decoded.error_code != ErrorCode::None.code() {
-                return Err(Error::broker(format!("broker {id}"), decoded.error_code, decoded.error_message).into());
-            }
+            admin.unregister_broker(id).await?;
             print(&format!("Broker {id} is no longer registered.\n"))
         }
         Verb::ListEndpoints { include_fenced_brokers } => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_admin::doctor::collect::{self, Collected};
-use ottla_admin::doctor::{checks, summary};
+use ottla_admin::doctor::{Report, summary};
 use ottla_client::admin::acl::Operation;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -33,9 +33,9 @@ async fn check(scope: Arc<Scope>) -> Result<Value, Fault> {
     // A run holds the metrics of every broker in memory.
     static RUNS: Semaphore = Semaphore::const_new(2);
     let _permit = RUNS.acquire().await;
-    let Collected { facts, mut not_checked } = collect::cluster(&scope.admin()?).await?;
-    let findings = checks::run(&facts);
+    let Collected { facts, not_checked } = collect::cluster(&scope.admin()?).await?;
+    let Report { findings, mut not_checked, certificates } = Report::of(&facts, not_checked);
     let summary = summary(&facts, &findings, &not_checked);
     not_checked.extend(NOT_CHECKED.map(str::to_owned));
-    Ok(json!({ "summary": summary, "findings": findings, "not_checked": not_checked }))
+    Ok(json!({ "summary": summary, "findings": findings, "not_checked": not_checked, "certificates": certificates }))
 }

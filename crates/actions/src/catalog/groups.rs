@@ -10,7 +10,7 @@ use ottla_admin::offsets::{self, Plan, Position};
 use ottla_admin::report::{self, GroupList, GroupPage};
 use ottla_admin::units::count;
 use ottla_client::admin::acl::{Operation, ResourceType};
-use ottla_client::admin::{ConfigResource, DescribedMember};
+use ottla_client::admin::{ConfigResource, DescribedMember, Listing};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use serde_json::{Value, json};
 
@@ -61,7 +61,7 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         name: "describe_group",
         title: "Describe a group",
-        description: "Group members with their partitions and lag, and the reason for the last rebalance.",
+        description: "Group members with their partitions and lag, and the recent rebalances with their reasons.",
         parameters: &[GROUP],
         needs: &[group(Operation::Describe)],
         route: "GET /groups/{group}",
@@ -184,7 +184,13 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
         lag: arguments.flag("lag"),
     };
     let (total, groups) = page.read(&admin, &scope.group_history()).await?;
-    Ok(json!({ "total": total, "groups": groups.items, "warning": groups.warning.map(|error| error.to_string()) }))
+    Ok(json!({ "total": total, "groups": groups.items, "warning": warning(&groups) }))
+}
+
+/// Why a list may lack groups. Most users may not describe the offsets topic, which matters only during an outage.
+pub(super) fn warning<T>(groups: &Listing<T>) -> Option<String> {
+    let is_shown = |error: &&Error| error.code() != Some(ErrorCode::TopicAuthorizationFailed);
+    groups.outage().or(groups.warning.as_ref().filter(is_shown)).map(ToString::to_string)
 }
 
 async fn check(scope: Arc<Scope>) -> Result<Value, Fault> {
@@ -214,6 +220,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     described["assignments"] = found.members.iter().map(assignment).collect();
     described["offline_partitions"] = doubts.offline.iter().map(ToString::to_string).collect();
     described["upper_bound_partitions"] = doubts.upper_bounds.iter().map(ToString::to_string).collect();
+    described["rebalances"] = json!(ottla_admin::explain::group::rebalances(&admin, &found).await);
     described["is_lag_partial"] = json!(group.is_lag_partial());
     described["status"] = json!(report::group_status(&admin, &found, &doubts, &scope.group_history()).await);
     if found.is_share()
@@ -224,7 +231,6 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     if let Some(fields) = described.as_object_mut() {
         let host = scope.host();
         fields.insert("trend".to_owned(), json!(host.map(|host| host.lag_trend(&id)).unwrap_or_default()));
-        fields.insert("rebalances".to_owned(), json!(host.map(|host| host.rebalances(&id))));
     }
     Ok(described)
 }

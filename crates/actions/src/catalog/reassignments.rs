@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_admin::AdminError;
+use ottla_admin::moves::{check_accepted, clear_throttle};
 use ottla_admin::units::count;
 use ottla_balance::placement::Move;
 use ottla_balance::reassign::{self, Proposal};
@@ -13,7 +15,7 @@ use ottla_client::admin::{ConfigResource, PartitionReassignment};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::{task, time};
 use serde_json::{Value, json};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use super::action::{Action, Effect, cluster, topic};
 use super::configs::DRY_RUN;
@@ -39,7 +41,7 @@ pub(super) const ACTIONS: &[Action] = &[
         parameters: &[TOPIC],
         needs: &[topic(Operation::Describe), cluster(Operation::Describe)],
         route: "GET /topics/{topic}/reassignments",
-        command: "ottla kafka-reassign-partitions --list",
+        command: "ottla cluster moves {topic}",
         run: Some(|scope, arguments| Box::pin(list(scope, arguments))),
         ..Action::READS
     },
@@ -74,6 +76,7 @@ pub(super) const ACTIONS: &[Action] = &[
         parameters: &[TOPIC, DRY_RUN, PLAN],
         needs: &[cluster(Operation::Alter)],
         route: "POST /topics/{topic}/reassignments/cancel",
+        command: "ottla cluster moves {topic} --cancel --execute",
         preview: Some(|scope, arguments| Box::pin(preview_cancel(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(cancel(scope, arguments))),
         ..Action::READS
@@ -93,7 +96,7 @@ pub(super) const ACTIONS: &[Action] = &[
 
 /// An error of the cluster keeps its status. Every other error is a failed check.
 fn fault(error: anyhow::Error) -> Fault {
-    error.downcast::<Error>().map_or_else(|error| Fault::invalid(format!("{error:#}")), Fault::from)
+    AdminError::from(error).into()
 }
 
 async fn in_progress(admin: &Admin, topic: &str) -> Result<BTreeMap<TopicPartition, PartitionReassignment>, Error> {
@@ -200,11 +203,31 @@ async fn run(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     Ok(shown)
 }
 
+/// The permission to wait for the removal of a throttle.
+pub(super) fn throttle_permit() -> Result<SemaphorePermit<'static>, Fault> {
+    let full = format!("{MAX_THROTTLES} throttles are active: wait until all reassignments complete");
+    THROTTLES.try_acquire().map_err(|_| Fault::invalid(full))
+}
+
+/// Removes the throttle once no reassignment is in progress, in a task that outlives the request.
+pub(super) fn clear_throttle_later(admin: Admin, permit: SemaphorePermit<'static>) {
+    task::spawn("reassignment", async move {
+        let clear = || async {
+            clear_throttle(&admin).await.map_err(|error| match error {
+                AdminError::Client(error) => anyhow::Error::from(error),
+                other => other.into(),
+            })
+        };
+        if let Err(error) = until_removed(POLL, clear).await {
+            tracing::warn!(%error, "the console cannot remove the replication throttle");
+        }
+        drop(permit);
+    });
+}
+
 /// Sets a throttle, starts the moves and later removes the throttle, in a task that outlives a cancelled request.
 async fn start_throttled(admin: Admin, topic: String, moves: Vec<Move>, rate: i64) -> Result<Vec<Error>, Fault> {
-    let full =
-        |_| Fault::invalid(format!("{MAX_THROTTLES} throttles are active: wait until all reassignments complete"));
-    let permit = THROTTLES.try_acquire().map_err(full)?;
+    let permit = throttle_permit()?;
     let (reply, started) = oneshot::channel();
     task::spawn("reassignment", async move {
         let (mut topics, outcome) = match throttle::set(&admin, &moves, rate).await {
@@ -271,11 +294,6 @@ where
             Ok(false) | Err(_) => time::sleep(interval).await,
         }
     }
-}
-
-fn check_accepted(refused: Vec<Error>, total: usize) -> Result<(), Fault> {
-    let summary = format!("the controller rejected {} of {total} partitions", refused.len());
-    refused.into_iter().next().map_or(Ok(()), |first| Err(Fault::from(first).after(&summary)))
 }
 
 /// A reassignment in progress: its partition, and the replicas that it adds and removes.

@@ -1,5 +1,6 @@
 //! The checks of `ottla doctor`: pure functions from facts to findings.
 
+mod acls;
 mod addresses;
 mod certificates;
 mod clocks;
@@ -9,6 +10,7 @@ mod damage;
 mod disks;
 mod machine;
 mod mismatches;
+mod moves;
 mod queues;
 mod quorum;
 mod remote_storage;
@@ -26,6 +28,9 @@ use super::facts::{Facts, Node, Source};
 use super::finding::{Finding, merged};
 use crate::units::count;
 
+/// Shows the log of a node. A migrated node runs in Kafka's unit, so this selects by the identifier.
+const NODE_LOG: &str = "journalctl -t ottla -n 50";
+
 /// All checks, by subject.
 const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     quorum::majority,
@@ -35,6 +40,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     mismatches::ignored_properties,
     replication::check,
     replication::lagging_brokers,
+    moves::check,
     quorum::check,
     quorum::single_address,
     quorum::second_cluster,
@@ -45,6 +51,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     machine::check,
     clocks::check,
     security::check,
+    acls::check,
     certificates::check,
     topics::check,
     transactions::check,

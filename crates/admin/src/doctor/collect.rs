@@ -1,5 +1,6 @@
 //! Reads facts of a cluster as a client. The report names facts that a broker did not give, and the checks skip them.
 
+mod acls;
 mod broker;
 pub mod certificates;
 mod comparison;
@@ -25,8 +26,14 @@ use crate::node_http;
 use crate::report;
 
 /// Properties of topics that checks read.
-const TOPIC_PROPERTIES: [&str; 4] =
-    ["cleanup.policy", "min.insync.replicas", "retention.ms", "unclean.leader.election.enable"];
+const TOPIC_PROPERTIES: [&str; 6] = [
+    "cleanup.policy",
+    "min.compaction.lag.ms",
+    "min.insync.replicas",
+    "retention.bytes",
+    "retention.ms",
+    "unclean.leader.election.enable",
+];
 
 /// Facts, and a sentence for each question without an answer.
 #[derive(Debug)]
@@ -72,6 +79,12 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
     }
     Box::pin(policies::read(admin, &mut collected)).await;
     Box::pin(hidden_coordinators(admin, &mut collected)).await;
+    acls::read(admin, &mut collected).await;
+    // `quorum` has reported why the controller cannot be asked.
+    if collected.facts.quorum.is_some() {
+        let moves = Box::pin(crate::moves::describe(admin)).await;
+        collected.facts.moves = collected.note("reassignments", moves).unwrap_or_default();
+    }
     queues::read(admin, &mut collected).await;
     transactions::read(admin, listed.unwrap_or_default(), &mut collected).await;
     Box::pin(comparison::read(admin, &mut collected)).await;

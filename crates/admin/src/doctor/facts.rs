@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::admin::{BrokerLogin, QuorumDescription};
 use ottla_coordinator::share::dead_letter_field::DeadLetterCounts;
 use ottla_security::ssl::expiry::Expiry;
+use ottla_security::ssl::served::ServedCertificate;
 
 use crate::report::LostMajority;
 
@@ -44,8 +45,10 @@ pub struct Facts {
     pub dynamic_logins: BTreeMap<i32, String>,
     /// The user who runs the checks.
     pub user: Option<String>,
+    pub acls: Vec<ottla_protocol::acl::AclBinding>,
     pub clocks: Vec<Clock>,
     pub certificates: Vec<Certificates>,
+    pub moves: crate::moves::Moves,
     /// The metrics without labels whose value is a positive integer, by broker.
     pub flags: BTreeMap<i32, BTreeSet<String>>,
     pub disks: Vec<Disk>,
@@ -267,6 +270,8 @@ pub struct Certificates {
     /// When they were read.
     pub now_ms: i64,
     pub expiries: BTreeSet<Expiry>,
+    /// What the listeners of a running broker present.
+    pub served: Vec<ServedCertificate>,
     pub not_checked: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Explains a group: who reads what, how far behind, and why the group last rebalanced.
+//! Explains a group: who reads what, how far behind, and why the group has rebalanced.
 
 mod rebalance;
 
@@ -10,9 +10,13 @@ use ottla_env::time;
 use serde::Serialize;
 
 use crate::explain::delay::group_purpose;
-use crate::report::{self, Group, GroupPartition, Retries, dead_letters};
+use crate::report::{self, Group, GroupHistory, GroupPartition, GroupStatus, Retries, Verdict, dead_letters};
 use crate::units::duration;
-use rebalance::{Known, Rebalance};
+use rebalance::Known;
+pub use rebalance::{Rebalance, rebalances};
+
+/// Departures within this time suggest that a member keeps dropping out.
+const RECENT_MS: i64 = 15 * 60_000;
 
 /// The group with its members.
 #[derive(Debug, Serialize)]
@@ -38,6 +42,10 @@ pub struct Explained {
     pub coordinator: i32,
     /// Absent if it is not known.
     pub last_rebalance: Option<Rebalance>,
+    /// The oldest first.
+    pub rebalances: Vec<Rebalance>,
+    /// Whether the group keeps up; absent if it reads nothing.
+    pub status: Option<GroupStatus>,
     /// Only for a share group with a retry backoff or expiration.
     #[serde(skip_serializing_if = "Option::is_none")]
     retries: Option<Retries>,
@@ -73,9 +81,11 @@ pub struct Partition {
 /// Explains a group.
 pub async fn of(admin: &Admin, group: &str) -> Result<Explained, Error> {
     let found = report::membership(admin, group).await?;
-    let read = report::described_group(admin, &found).await?;
+    let (read, doubts) = Box::pin(report::described_group_within(admin, &found, None)).await?;
     let known = rebalance::find(admin, &found).await?;
     let mut explained = explain(&found, &read, group_type(admin, &found).await, known, time::wall_clock_ms());
+    explained.status = report::group_status(admin, &found, &doubts, &GroupHistory::default()).await;
+    explained.explanation.splice(0..0, lag_sentences(&explained));
     if found.is_share() {
         explained.retries = report::retries(admin, &read).await?;
         explained.explanation.extend(explained.retries.iter().flat_map(retry_sentences));
@@ -89,6 +99,22 @@ pub async fn of(admin: &Admin, group: &str) -> Result<Explained, Error> {
         explained.explanation.insert(0, format!("the lag is incomplete: no leader responded for {partitions}"));
     }
     Ok(explained)
+}
+
+/// The verdict for a group that does not keep up, and the partition that is furthest behind.
+fn lag_sentences(group: &Explained) -> Vec<String> {
+    let Some(GroupStatus { status, .. }) = group.status.as_ref().filter(|it| it.status.verdict > Verdict::Unknown)
+    else {
+        return Vec::new();
+    };
+    let partitions = group.members.iter().flat_map(|member| member.partitions.iter().map(move |p| (member, p)));
+    let oldest =
+        partitions.filter_map(|(member, p)| Some((p.lag_ms.filter(|ms| *ms > 0)?, p.committed_offset?, member, p)));
+    let oldest = oldest.max_by_key(|(lag_ms, ..)| *lag_ms).map(|(lag_ms, offset, member, p)| {
+        let (age, Partition { topic, partition, .. }) = (duration(lag_ms), p);
+        format!("{topic}-{partition} is furthest behind: {age}, at offset {offset}, with member {}", member.member_id)
+    });
+    [format!("the group is {}", status.summary())].into_iter().chain(oldest).collect()
 }
 
 async fn dead_letter_sentences(admin: &Admin, group: &str) -> Vec<String> {
@@ -189,7 +215,9 @@ fn explain(found: &DescribedGroup, read: &Group, group_type: Option<String>, kno
         members: found.members.iter().map(|m| member(m, &partitions)).collect(),
         unassigned,
         coordinator: known.coordinator,
-        last_rebalance: known.last.clone().ok().flatten(),
+        last_rebalance: known.rebalances.iter().flatten().last().cloned(),
+        rebalances: known.rebalances.clone().unwrap_or_default(),
+        status: None,
         retries: None,
         explanation: Vec::new(),
     };
@@ -238,12 +266,24 @@ fn sentences(group: &Explained, is_share: bool, known: &Known, now_ms: i64) -> V
             p.topic, p.partition
         )
     }));
-    told.push(match &known.last {
+    told.push(match known.rebalances.as_ref().map(|all| all.last()) {
         _ if is_share => "members of a share group share partitions, so the group does not rebalance".to_owned(),
         Err(cause) => format!("the last rebalance is unknown: {cause}"),
         Ok(None) => format!("the group has not rebalanced since node {} became its coordinator", known.coordinator),
         Ok(Some(last)) => last_rebalance(last, now_ms),
     });
+    // Only Java clients of the classic protocol say why they leave.
+    let recent = group.rebalances.iter().filter(|one| now_ms - one.started_ms < RECENT_MS);
+    let is_unexplained = |part: &str| part.ends_with(" left") || part.contains("poll timeout");
+    if let departures @ 2.. = recent.filter(|one| one.reason.split("; ").any(is_unexplained)).count()
+        && !group.members.is_empty()
+    {
+        told.push(format!(
+            "members left {departures} times in {}: unless they were restarted, they exceed max.poll.interval.ms \
+             between two polls",
+            duration(RECENT_MS)
+        ));
+    }
     told
 }
 
@@ -346,7 +386,7 @@ mod tests {
     #[test]
     fn each_member_has_its_partitions_and_its_lag() {
         let rebalance = Rebalance { started_ms: 1_000, duration_ms: Some(250), reason: "member b joined".to_owned() };
-        let known = Known { coordinator: 1, last: Ok(Some(rebalance)) };
+        let known = Known { coordinator: 1, rebalances: Ok(vec![rebalance]) };
         let members = vec![described("a", &[0, 1, 2, 4]), described("b", &[])];
         let read = read(&[(0, 0, 0), (1, 7, 5_000), (2, 0, 0), (3, 1, 1), (4, 0, 0)]);
         let explained = explain(&group(members), &read, Some("consumer".to_owned()), known, 61_000);
@@ -367,7 +407,7 @@ mod tests {
     fn an_open_transaction_that_holds_back_records_is_named() {
         let mut read = read(&[(0, 0, 0), (1, 3, 9)]);
         read.partitions.iter_mut().for_each(|p| p.open_transaction_offset = Some(17));
-        let known = Known { coordinator: 1, last: Ok(None) };
+        let known = Known { coordinator: 1, rebalances: Ok(Vec::new()) };
         let told = explain(&group(vec![described("a", &[0, 1])]), &read, None, known, 0).explanation;
         let held = "t-0 has an open transaction starting at offset 17: later records do not count as lag until it ends (ottla txn explain)";
         assert_eq!(told, [held, "the group has not rebalanced since node 1 became its coordinator"]);
@@ -375,13 +415,13 @@ mod tests {
 
     #[test]
     fn what_only_the_coordinator_knows_is_not_invented() {
-        let told = |last| {
-            let known = Known { coordinator: 3, last };
+        let told = |rebalances| {
+            let known = Known { coordinator: 3, rebalances };
             explain(&group(Vec::new()), &read(&[]), None, known, 90_000).explanation
         };
         assert_eq!(told(Err("no console".to_owned())), ["the last rebalance is unknown: no console"]);
-        assert_eq!(told(Ok(None)), ["the group has not rebalanced since node 3 became its coordinator"]);
+        assert_eq!(told(Ok(Vec::new())), ["the group has not rebalanced since node 3 became its coordinator"]);
         let running = Rebalance { started_ms: 80_000, duration_ms: None, reason: "member a left".to_owned() };
-        assert_eq!(told(Ok(Some(running))), ["the group has been rebalancing for 10 s: member a left"]);
+        assert_eq!(told(Ok(vec![running])), ["the group has been rebalancing for 10 s: member a left"]);
     }
 }

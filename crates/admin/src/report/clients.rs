@@ -111,6 +111,7 @@ impl Clients {
             let age = duration(age_ms);
             of_topic.unknown.push(format!("a broker had too many clients and omits some, the last used {age} ago"));
         }
+        let counted_ms = reports.values().map(|report| report.period_ms).max().unwrap_or(RECENT_MS);
         let (mut total, mut recent_age_ms) = (field::Client::default(), 0);
         for client in merge(reports.values().flat_map(|report| &report.clients)) {
             if client.is_writer && client.last_age_ms < RECENT_MS {
@@ -120,7 +121,7 @@ impl Clients {
             }
             of_topic.has_earlier |= period_ms.is_some_and(|period_ms| client.last_age_ms > period_ms);
             let list = if client.is_writer { &mut of_topic.writers } else { &mut of_topic.readers };
-            list.push(self.client(client));
+            list.push(self.client(client, counted_ms));
         }
         // A broker that has failed or restarted may have led a partition within the minute.
         let covers_rate = |id: &i32| reports.get(id).is_some_and(|r| r.period_ms >= recent_age_ms.min(RECENT_MS));
@@ -128,8 +129,7 @@ impl Clients {
             && !reports.is_empty()
             && omitted_age_ms.is_none_or(|age_ms| age_ms > RECENT_MS)
         {
-            let rates =
-                (per_second(total.recent_records, recent_age_ms), per_second(total.recent_bytes, recent_age_ms));
+            let rates = (per_second(total.recent_records, counted_ms), per_second(total.recent_bytes, counted_ms));
             of_topic.written_per_s = Some(rates);
         }
         of_topic.recent_records = total.recent_records;
@@ -153,22 +153,22 @@ impl Clients {
         causes.into_iter().flatten().collect()
     }
 
-    fn client(&self, client: field::Client) -> TopicClient {
+    fn client(&self, client: field::Client, counted_ms: i64) -> TopicClient {
         TopicClient {
             client_id: client.client_id,
             user: client.user,
             host: client.host,
             software: Some(client.software).filter(|software| !software.is_empty()),
-            records_per_s: client.is_writer.then(|| per_second(client.recent_records, client.first_age_ms)),
-            bytes_per_s: per_second(client.recent_bytes, client.first_age_ms),
+            records_per_s: client.is_writer.then(|| per_second(client.recent_records, counted_ms)),
+            bytes_per_s: per_second(client.recent_bytes, counted_ms),
             last_use_ms: self.now_ms - client.last_age_ms,
         }
     }
 }
 
-/// The rate of a client that has been known for `age_ms`.
-fn per_second(recent: i64, age_ms: i64) -> f64 {
-    recent as f64 * 1_000.0 / age_ms.clamp(MIN_RATE_MS, RECENT_MS) as f64
+/// The rate in the last minute, from brokers that have been counting for `counted_ms`.
+fn per_second(recent: i64, counted_ms: i64) -> f64 {
+    recent as f64 * 1_000.0 / counted_ms.clamp(MIN_RATE_MS, RECENT_MS) as f64
 }
 
 /// One entry for each client, the most recent first. Active clients are ordered by their traffic.

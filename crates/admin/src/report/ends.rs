@@ -8,6 +8,8 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_env::time;
 
+use super::polling::{PATIENCE, within};
+
 type Wanted = BTreeMap<TopicPartition, OffsetSpec>;
 
 /// The high watermarks of some partitions.
@@ -54,6 +56,23 @@ impl Ends {
         }
         Ok(ends)
     }
+}
+
+/// Those of the partitions whose records have all been deleted. A group without a commit in them has no lag there.
+#[doc(hidden)]
+pub async fn emptied(
+    admin: &Admin,
+    partitions: Vec<TopicPartition>,
+    ends: &BTreeMap<TopicPartition, i64>,
+) -> BTreeSet<TopicPartition> {
+    let written = partitions.into_iter().filter(|tp| ends.get(tp) > Some(&0));
+    let wanted: Wanted = written.map(|tp| (tp, OffsetSpec::Earliest)).collect();
+    if wanted.is_empty() {
+        return BTreeSet::new();
+    }
+    let starts = within(PATIENCE, "listing offsets", admin.list_offsets_once(&wanted)).await.unwrap_or_default();
+    let starts = starts.into_iter().filter_map(|(tp, start)| Some((tp, start.ok()?.offset)));
+    starts.filter(|(tp, start)| Some(start) >= ends.get(tp)).map(|(tp, _)| tp).collect()
 }
 
 async fn of_leader(

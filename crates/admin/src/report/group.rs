@@ -8,7 +8,7 @@ use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
 
-use super::ends::Ends;
+use super::ends::{Ends, emptied};
 use super::group_offsets::Reading;
 use super::lag::{GroupOffsets, Lags};
 
@@ -144,8 +144,10 @@ pub async fn described_group_within(
     let all: BTreeSet<TopicPartition> = committed.offsets.keys().chain(owners.keys().copied()).cloned().collect();
     let Ends { offsets: ends, offline } = Ends::read(admin, &all, patience).await?;
     let (lags, now_ms) = (Lags::read(admin, &[&committed], &ends).await, time::wall_clock_ms());
+    let uncommitted = all.iter().filter(|tp| !committed.offsets.contains_key(*tp)).cloned().collect();
+    let emptied = emptied(admin, uncommitted, &ends).await;
     let partition = |tp: &TopicPartition| {
-        let lag = lags.of(&committed, tp);
+        let lag = lags.of(&committed, tp).or(emptied.contains(tp).then(Default::default));
         let of_owners = |text: fn(&DescribedMember) -> &str| {
             owners.get(tp).map(|members| members.iter().map(|m| text(m)).collect::<Vec<_>>().join(","))
         };
@@ -173,7 +175,7 @@ pub async fn described_group_within(
     };
     let upper_bounds = all.iter().filter(|tp| lags.is_upper_bound(&committed, tp)).cloned().collect();
     let assigned = owners.keys().copied().cloned().collect();
-    let reading = Reading::new(&committed, Some(&assigned), &lags, &ends);
+    let reading = Reading::new(&committed, Some(&assigned), &lags, &ends, &emptied);
     Ok((group, LagDoubts { offline, upper_bounds, reading }))
 }
 

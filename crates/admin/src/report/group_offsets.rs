@@ -10,7 +10,7 @@ use ottla_client::lag::Sample;
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_env::time::{self, Instant};
 
-use super::ends::Ends;
+use super::ends::{Ends, emptied};
 use super::group::membership;
 use super::lag::{GroupOffsets, Lags, MAX_BYTES};
 use super::polling::PATIENCE;
@@ -69,9 +69,12 @@ impl Reading {
         assigned: Option<&BTreeSet<TopicPartition>>,
         lags: &Lags<'_>,
         ends: &BTreeMap<TopicPartition, i64>,
+        emptied: &BTreeSet<TopicPartition>,
     ) -> Self {
         let partitions = || offsets.offsets.keys();
-        let is_missing = |tp: &&TopicPartition| lags.of(offsets, tp).is_none() && ends.get(*tp) != Some(&0);
+        let is_missing = |tp: &&TopicPartition| {
+            lags.of(offsets, tp).is_none() && ends.get(*tp) != Some(&0) && !emptied.contains(*tp)
+        };
         let missing = partitions().chain(assigned.into_iter().flatten()).filter(is_missing);
         let mut reading = Self {
             committed: BTreeMap::new(),
@@ -117,9 +120,13 @@ pub(super) async fn read(
     let ends = Ends::read(admin, &all, limits.timeout).await?.offsets;
     let committed: Vec<&GroupOffsets> = found.iter().map(|(_, committed, _)| committed).collect();
     let lags = Lags::read_up_to(limits.max_bytes, admin, &committed, &ends).await;
-    let mut readings = BTreeMap::new();
+    let mut uncommitted = Vec::new();
+    for (_, committed, assigned) in &found {
+        uncommitted.extend(assigned.iter().flatten().filter(|tp| !committed.offsets.contains_key(*tp)).cloned());
+    }
+    let (emptied, mut readings) = (emptied(admin, uncommitted, &ends).await, BTreeMap::new());
     for (group, committed, assigned) in &found {
-        let mut reading = Reading::new(committed, assigned.as_ref(), &lags, &ends);
+        let mut reading = Reading::new(committed, assigned.as_ref(), &lags, &ends, &emptied);
         let commits = matches!(group.protocol_type.as_str(), "consumer" | "streams");
         reading.total_lag.take_if(|_| commits && committed.offsets.is_empty());
         readings.insert(group.id.clone(), reading);

@@ -43,13 +43,13 @@ where
 }
 
 /// The IDs of the brokers that are not fenced.
-pub(super) async fn brokers(admin: &Admin) -> Result<Vec<i32>, Error> {
+pub(crate) async fn brokers(admin: &Admin) -> Result<Vec<i32>, Error> {
     let view = from_any_broker(admin, || admin.cluster().refresh(Topics::Used, false)).await?;
     Ok(view.brokers.keys().copied().collect())
 }
 
 /// Sends a request to each broker concurrently. Returns the responses, and the brokers that failed or took too long.
-pub(super) async fn ask_each<T, F: Future<Output = Result<T, Error>>>(
+pub(crate) async fn ask_each<T, F: Future<Output = Result<T, Error>>>(
     admin: &Admin,
     brokers: &[i32],
     request: impl Fn(i32) -> F,

@@ -166,7 +166,7 @@ impl GroupStatus {
 
 fn judge(topic: &TopicProgress, has_lost_members: bool) -> Status {
     let has_stopped = has_lost_members && !topic.commits_without_members;
-    let partitions = |n: i64| count(usize::try_from(n).unwrap_or(0), "partition");
+    let stalled = partitions(&topic.topic, &topic.stalled, topic.stalled_partitions);
     let (is_idle, waited) = (topic.lag == 0 && topic.held_back == 0, duration(topic.waiting_ms));
     let (verdict, reason, catch_up_ms) = if is_idle && topic.has_lost_records {
         let verdict = if has_stopped || topic.is_unsubscribed { Verdict::Stalled } else { Verdict::Behind };
@@ -177,15 +177,18 @@ fn judge(topic: &TopicProgress, has_lost_members: bool) -> Status {
         (Verdict::Stalled, Some("no members".to_owned()), None)
     } else if topic.is_unsubscribed && (topic.stalled_partitions > 0 || !is_up_to_date(topic)) {
         (Verdict::Stalled, Some(format!("no member reads {}", topic.topic)), None)
+    } else if topic.stalled_partitions > 0 && topic.is_busy && topic.held_back == 0 {
+        let (verdict, reason, catch_up_ms) = trend(topic.lag, topic.rates);
+        (verdict, reason.map(|reason| format!("{reason}; no commit in {stalled} for at least {waited}")), catch_up_ms)
     } else if topic.stalled_partitions > 0 {
         let cause = if topic.held_back > 0 { ", and an open transaction holds back records" } else { "" };
-        let partitions = partitions(topic.stalled_partitions);
-        (Verdict::Stalled, Some(format!("no commit in {partitions} for at least {waited}{cause}")), None)
+        (Verdict::Stalled, Some(format!("no commit in {stalled} for at least {waited}{cause}")), None)
     } else if !is_up_to_date(topic) {
         trend(topic.lag, topic.rates)
     } else if topic.backlog.partitions > 0 {
         let (verdict, reason, catch_up_ms) = trend(topic.backlog.lag, topic.backlog.rates);
-        (verdict, reason.map(|reason| format!("{reason} in {}", partitions(topic.backlog.partitions))), catch_up_ms)
+        let behind = partitions(&topic.topic, &topic.backlog.named, topic.backlog.partitions);
+        (verdict, reason.map(|reason| format!("{reason} in {behind}")), catch_up_ms)
     } else if topic.is_beyond_end {
         (Verdict::Unknown, Some("a committed offset is beyond the end of its partition".to_owned()), None)
     } else if topic.held_back > 0 && (!topic.has_committed || topic.waiting_ms > topic.commit_interval_ms) {
@@ -210,6 +213,16 @@ fn judge(topic: &TopicProgress, has_lost_members: bool) -> Status {
         catch_up_ms,
         is_recent_stall: verdict == Verdict::Stalled && !is_idle && stalled_ms < RECENT_STALL_MS,
         may_be_stalled: matches!(verdict, Verdict::Behind | Verdict::FallingBehind) && !is_idle && !topic.has_committed,
+    }
+}
+
+/// Names the first of `all` partitions, as in `orders-0, orders-4 and 2 more partitions`.
+fn partitions(topic: &str, first: &[i32], all: i64) -> String {
+    let all = usize::try_from(all).unwrap_or(0);
+    let named = Vec::from_iter(first.iter().take(all).map(|partition| format!("{topic}-{partition}")));
+    match all - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {}", named.join(", "), count(more, "more partition")),
     }
 }
 
@@ -270,12 +283,16 @@ pub(super) fn add_history(newer: &mut [TopicProgress], reported: &GroupProgress)
         let has_committed = advance > 0;
         topic.has_committed = earlier.has_committed || has_committed;
         topic.rates = earlier.rates.filter(|rates| rates.read > 0.0 || !has_committed || earlier.lag == 0);
-        let Backlog { partitions, lag, rates } = earlier.backlog;
-        topic.backlog =
-            Backlog { partitions: partitions.min(topic.lagging_partitions), lag: lag.min(topic.lag), rates };
+        topic.is_busy = earlier.is_busy;
+        topic.backlog = Backlog {
+            partitions: earlier.backlog.partitions.min(topic.lagging_partitions),
+            lag: earlier.backlog.lag.min(topic.lag),
+            ..earlier.backlog.clone()
+        };
         let has_resumed = has_committed && earlier.stalled_partitions == earlier.lagging_partitions;
         if !has_resumed {
             topic.stalled_partitions = earlier.stalled_partitions.min(topic.lagging_partitions);
+            topic.stalled.clone_from(&earlier.stalled);
             topic.waiting_ms = earlier.waiting_ms;
         }
     }

@@ -10,6 +10,7 @@ use std::task::Poll;
 use ottla_audit::{Action, Event, Kind};
 use ottla_metadata::config::listeners::Listener;
 
+use crate::client_traffic::Meter;
 use crate::security::authorizer::Requester;
 use crate::security::sasl_session::SaslSession;
 use crate::security::{Authentication, Principal};
@@ -31,6 +32,8 @@ pub struct ConnectionInfo {
     pub sasl: Option<Arc<SaslSession>>,
     /// Whether the client has closed its side of the connection. It sends no further requests, and may have gone.
     pub stream_ended: Arc<AtomicBool>,
+    /// Counts the traffic.
+    pub(crate) meter: Arc<Meter>,
 }
 
 impl ConnectionInfo {

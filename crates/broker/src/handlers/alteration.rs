@@ -170,6 +170,9 @@ pub(super) fn check_broker(
         let id: Result<i32, _> = name.parse();
         let id = id.map_err(|_| invalid(format!("Node id must be an integer, but it is: {name}")))?;
         if id != config.node_id {
+            if uncordons_stopped_broker(cx, id, new) {
+                return Ok(());
+            }
             return Err(invalid(format!("Unexpected broker id, expected {}, but received {name}", config.node_id)));
         }
     }
@@ -182,6 +185,21 @@ pub(super) fn check_broker(
     checked.map_err(|cause| invalid(cause.to_string()))?;
     let layers = Layers::of_broker(config, &image.configs).with_dynamic(per_broker, &new);
     cx.server.security.check_change(EffectiveConfig::new(config, &layers)).map_err(invalid)
+}
+
+/// Whether a change only deletes the cordon of a broker that does not run. A later broker with its ID would inherit the
+/// cordon, and clients often cannot reach a controller.
+fn uncordons_stopped_broker(
+    cx: &RequestContext,
+    id: i32,
+    new: impl FnOnce(&Values) -> Result<Values, Refused>,
+) -> bool {
+    let image = cx.server.image();
+    let mut values = image.configs.broker(Some(id)).map(|values| (**values).clone()).unwrap_or_default();
+    let changed = new(&values);
+    values.remove("cordoned.log.dirs");
+    let is_stopped = image.cluster.broker(id).is_some_and(|broker| broker.fenced);
+    is_stopped && changed.is_ok_and(|changed| changed == values)
 }
 
 /// A controller does not know the paths of a broker's log directories, so its clients cannot cordon any.

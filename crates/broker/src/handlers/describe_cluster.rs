@@ -13,13 +13,15 @@
 //!   response has no brokers if the balance is off.
 //! * The endpoint type [`LINKS`] returns this broker's report on cluster links, split over several hosts. It requires
 //!   DescribeConfigs on the cluster, as the definitions of the links do.
+//! * The endpoint types [`CLIENTS`] and [`CERTIFICATES`] return the recent traffic of this broker's clients, and the
+//!   certificates that its listeners present. Both require DescribeConfigs on the cluster, as quotas and keystores do.
 //! * The endpoint type [`audit::ENDPOINT_TYPE`] searches the audit log, or appends to it.
 //! * On broker listeners the controller id is that of this broker, which forwards requests to the controller, or of
 //!   another live one while this broker is fenced.
 
 mod audit_log;
 
-use ottla_client::admin::{BALANCE, LINKS, TIMELINE, audit};
+use ottla_client::admin::{BALANCE, CERTIFICATES, CLIENTS, LINKS, TIMELINE, audit};
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -42,10 +44,12 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
         }
         TIMELINE => return Ok(HandlerResult::Later(Box::pin(async move { timeline(&cx).await }))),
         BALANCE => return tell(&cx, BALANCE, cx.server.balance_report().as_slice()),
-        LINKS if !cx.authorized(Operation::DescribeConfigs, Resource::Cluster) => {
+        LINKS | CLIENTS | CERTIFICATES if !cx.authorized(Operation::DescribeConfigs, Resource::Cluster) => {
             return refuse(&cx, ErrorCode::ClusterAuthorizationFailed, None);
         }
         LINKS => return tell(&cx, LINKS, &cx.server.link_report.get().map(|report| report()).unwrap_or_default()),
+        CLIENTS => return tell(&cx, CLIENTS, &cx.server.connections.client_traffic(ottla_env::time::monotonic_ms())),
+        CERTIFICATES => return tell(&cx, CERTIFICATES, &certificates(&cx)),
         audit::ENDPOINT_TYPE => return Ok(HandlerResult::Later(Box::pin(async move { audit_log::handle(&cx).await }))),
         _ => {}
     }
@@ -80,6 +84,11 @@ fn authorized_operations(cx: &RequestContext, request: &DescribeClusterRequest<'
         true => authorized_operations::on_cluster(cx),
         false => authorized_operations::NOT_REQUESTED,
     }
+}
+
+fn certificates(cx: &RequestContext) -> Vec<String> {
+    let served = |name: &str| Some(serde_json::json!(cx.server.security.listener(name)?.certificate()?).to_string());
+    cx.server.config.listeners.iter().filter_map(|listener| served(&listener.name)).collect()
 }
 
 /// Returns the timeline of the cluster.

@@ -2,7 +2,7 @@
 //!
 //! * An unknown group has state `Dead`, and since version 6 the error GROUP_ID_NOT_FOUND (KIP-1043).
 //! * Since version 3 the response has the authorized operations on request.
-//! * A request with the tagged field of [`rebalance_field`] gets the last rebalance of each group, whatever its type.
+//! * A request with the tagged field of [`rebalance_field`] gets the rebalances of each group, whatever its type.
 
 use ottla_coordinator::group::api::{DescribedGroup as Group, DescribedMember};
 use ottla_coordinator::group::rebalance_field;
@@ -19,14 +19,14 @@ use crate::security::authorizer::{Operation, Resource};
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: DescribeGroupsRequest<'_> = cx.decode()?;
     let ids = repeats::distinct(&request.groups);
-    let wants_rebalance = request.unknown_tagged_fields.get(rebalance_field::TAG).is_some();
-    let described: Vec<_> = ids.iter().map(|id| describe(cx, id, wants_rebalance)).collect();
+    let wants_rebalances = request.unknown_tagged_fields.get(rebalance_field::TAG).is_some();
+    let described: Vec<_> = ids.iter().map(|id| describe(cx, id, wants_rebalances)).collect();
     let groups = ids.iter().zip(&described).map(|(id, described)| match described {
-        Ok(Described { group, last_rebalance }) => {
+        Ok(Described { group, rebalances }) => {
             let mut response = group_response(cx, group);
-            if let Some(last) = last_rebalance {
+            if let Some(field) = rebalances {
                 // The first field of the struct, so its tag cannot be out of order.
-                let _ = response.unknown_tagged_fields.push(rebalance_field::TAG, last);
+                let _ = response.unknown_tagged_fields.push(rebalance_field::TAG, field);
             }
             if request.include_authorized_operations && response.error_code == 0 {
                 response.authorized_operations = authorized_operations::on_group(cx, id);
@@ -45,16 +45,16 @@ struct Described {
     group: Group,
     /// The field of [`rebalance_field`]. Only a request that asks for it gets it, so that other responses are those of
     /// Apache Kafka.
-    last_rebalance: Option<Vec<u8>>,
+    rebalances: Option<Vec<u8>>,
 }
 
-fn describe(cx: &BrokerRequest, id: &str, wants_rebalance: bool) -> Result<Described, ErrorCode> {
+fn describe(cx: &BrokerRequest, id: &str, wants_rebalances: bool) -> Result<Described, ErrorCode> {
     if !cx.authorized(Operation::Describe, Resource::Group(id)) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
     cx.broker.groups.slot_of(id)?.read(|shard| Described {
         group: shard.describe(id),
-        last_rebalance: wants_rebalance.then(|| rebalance_field::encode(&shard.rebalances(id))),
+        rebalances: wants_rebalances.then(|| rebalance_field::encode(&shard.rebalances(id))),
     })
 }
 

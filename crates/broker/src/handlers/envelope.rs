@@ -115,5 +115,6 @@ fn client(cx: &RequestContext, envelope: &EnvelopeRequest<'_>) -> Option<Arc<Con
         software: OnceLock::new(),
         sasl: groups.map(|groups: Vec<String>| Arc::new(SaslSession::forwarded(&groups))),
         stream_ended: Arc::default(),
+        meter: Arc::default(),
     }))
 }

@@ -295,6 +295,9 @@ fn answer(
         FetchResponse { session_id: plan.session_id(), responses, node_endpoints, ..FetchResponse::default() };
     let response = cx.answer_with_slices(&response, slices)?;
     // Throttling a follower would delay every produce request with acks=all.
+    if is_follower {
+        cx.connection.meter.of_follower();
+    }
     Ok(if is_follower { response.exempt() } else { response })
 }
 

@@ -1,8 +1,8 @@
 //! LeaveGroup (13), versions 0-5: members leave a classic group, or an administrator removes them.
 //!
 //! * Up to version 2 the request has one member, whose error is that of the response. Since version 3 it has many, also
-//!   static members by instance id (KIP-345), each with an error. Version 5 has reasons (KIP-800), which the broker
-//!   logs.
+//!   static members by instance id (KIP-345), each with an error. Version 5 has reasons (KIP-800), which the group's
+//!   list of rebalances shows.
 
 use ottla_audit::{Action, Kind, Outcome};
 use ottla_coordinator::group::api::{LeaveRequest, LeaveResponse, LeavingMember};
@@ -76,7 +76,8 @@ async fn leave(cx: &BrokerRequest, request: &LeaveGroupRequest<'_>) -> Result<Le
             })
             .collect()
     };
-    let leave = LeaveRequest { group_id: request.group_id.to_owned(), members };
+    let reason = request.members.first().and_then(|member| member.reason).filter(|reason| !reason.is_empty());
+    let leave = LeaveRequest { group_id: request.group_id.to_owned(), members, reason: reason.map(str::to_owned) };
     let response = cx.broker.groups.request(request.group_id, leave).await?;
     for (member, _) in response.members.iter().filter(|(_, error)| error.is_none()) {
         groups::left(cx, (request.group_id, &member.member_id));

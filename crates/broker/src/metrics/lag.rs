@@ -47,6 +47,8 @@ const TRACKED_MS: i64 = 60_000;
 const MAX_SAMPLE_MS: i64 = 8_000;
 /// Timestamp of ListOffsets for the high watermark.
 const LATEST: i64 = -1;
+/// Timestamp of ListOffsets for the log start offset.
+const EARLIEST: i64 = -2;
 /// Bytes that a look may fetch to tell records from markers.
 const MAX_BYTES: usize = 8 << 20;
 
@@ -83,7 +85,7 @@ async fn look(
     trackers: &mut Trackers,
 ) {
     let at_ms = time::monotonic_ms();
-    let (mut found, coverage) = committed(broker).await;
+    let (mut found, mut coverage) = committed(broker).await;
     let positions: BTreeSet<Position> =
         found.groups.iter().flat_map(|group| &group.partitions).map(PartitionLag::position).collect();
     let mut places: Vec<TopicPartition> = positions.iter().map(|(tp, _)| tp.clone()).collect();
@@ -114,6 +116,8 @@ async fn look(
         }
         extend_trend(&mut group.trend, now_ms, group.partitions.iter().filter_map(|p| p.lag).sum());
     }
+    let written = BTreeSet::from_iter(coverage.partitions().filter(|tp| ends.get(*tp) > Some(&0)).cloned());
+    coverage.omit_emptied(&offsets(broker, &Vec::from_iter(written), EARLIEST).await, &ends);
     let partial = coverage.partial_groups(&found.groups, &ends);
     let sample = |p: &PartitionLag| {
         let position = p.position();

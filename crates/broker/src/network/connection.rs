@@ -18,11 +18,10 @@ use std::collections::VecDeque;
 use std::future::{pending, poll_fn};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use ottla_audit::Outcome;
 use ottla_env::memory::Ticket;
 use ottla_env::net::TcpStream;
 use ottla_env::time::{self, Instant};
@@ -32,21 +31,21 @@ use ottla_security::Transport;
 
 use super::acceptor;
 use super::connection_counts::Peers;
+use super::handshake::secure;
 use super::in_flight::{Backlog, End, InFlight, drive_pending, poll_pending, refused};
 use super::memory_waits::headroom;
 use super::other_protocol::other_protocol;
 use super::read_buffer::ReadBuffer;
 use super::reaper::{ConnectionState, Phase};
-use super::send::{send_rest, try_send};
-use crate::audit;
+use super::send::{send_rest, size_bytes, try_send};
 use crate::broker::Broker;
 use crate::context::{CloseReason, ConnectionInfo, HandlerResult, Response};
 use crate::dispatch::{self, Request};
 use crate::request_times::Stopwatch;
-use crate::security::Authentication;
 use crate::security::node_security::HANDSHAKE_TIMEOUT;
 use crate::security::sasl_session::Identity;
 use crate::server_context::ServerContext;
+use crate::topic_clients::{MAX_CLIENT_ID_BYTES, truncated};
 
 /// Largest frame that is copied out of the read buffer.
 const SMALL_FRAME: usize = 4 << 10;
@@ -73,6 +72,8 @@ const SPARE_RESPONSES: usize = 4;
 struct Connection {
     transport: Transport,
     info: Arc<ConnectionInfo>,
+    /// The client ID of the last request that had one, truncated.
+    client_id: Box<[u8]>,
     server: Arc<ServerContext>,
     broker: Option<Arc<Broker>>,
     state: Arc<ConnectionState>,
@@ -107,16 +108,17 @@ pub(super) async fn serve(
     let secured = tokio::select! {
         biased;
         () = state.closing() => return,
-        secured = secure(stream, peer, listener, &server) => secured,
+        secured = secure(stream, peer, listener, &server, Arc::clone(&state.meter)) => secured,
     };
     let Some((transport, info)) = secured else { return };
     let info = Arc::new(info);
-    state.identified(&info);
+    state.identified(&info, &[]);
     state.authentication_awaited((!info.is_authenticated()).then_some(HANDSHAKE_TIMEOUT));
     let buffer = ReadBuffer { bytes: BytesMut::new(), permit: server.memory.permit(0) };
     let mut connection = Connection {
         transport,
         info: Arc::clone(&info),
+        client_id: Box::default(),
         server: Arc::clone(&server),
         broker,
         state: Arc::clone(&state),
@@ -146,6 +148,7 @@ pub(super) async fn serve(
     match end {
         Err(End::Refused { api, version, cause }) => {
             server.counters.refused_requests.add(1);
+            info.meter.error(ottla_protocol::ErrorCode::InvalidRequest);
             if let Some(suppressed) = server.connections.invalid_requests.allow(api) {
                 tracing::warn!(event = "invalid_request", peer = %info.peer, listener = %info.listener.name, api, version,
                     %cause, suppressed, "closing a connection after an invalid request");
@@ -153,37 +156,6 @@ pub(super) async fn serve(
         }
         Err(e) => tracing::debug!(peer = %info.peer, cause = %e, "connection ended"),
         Ok(()) => {}
-    }
-}
-
-/// Does the TLS handshake if the listener has TLS. Returns `None` if it fails, or if the listener is closed.
-async fn secure(
-    stream: TcpStream,
-    peer: SocketAddr,
-    listener: Arc<Listener>,
-    server: &ServerContext,
-) -> Option<(Transport, ConnectionInfo)> {
-    let security = server.security.listener(&listener.name)?;
-    match security.accept(stream).await {
-        Ok((transport, principal, authentication)) => {
-            if authentication != Authentication::None {
-                audit::login(server, peer, &listener, "TLS", Some(&principal), Outcome::Success);
-            }
-            let sasl = security.sasl.as_ref().map(|_| Arc::default());
-            let (software, stream_ended) = (OnceLock::new(), Arc::default());
-            let info = ConnectionInfo { peer, listener, principal, authentication, software, sasl, stream_ended };
-            Some((transport, info))
-        }
-        Err(cause) if cause.kind() == ErrorKind::ConnectionAborted => {
-            tracing::debug!(%peer, "the client sent nothing");
-            None
-        }
-        Err(cause) => {
-            server.security.report_failure(&server.counters, peer, &listener.name, "TLS", &cause);
-            audit::login(server, peer, &listener, "TLS", None, Outcome::Denied);
-            time::sleep(Duration::from_millis(server.config.connection_failed_authentication_delay_ms)).await;
-            None
-        }
     }
 }
 
@@ -402,6 +374,11 @@ impl Connection {
             }
             Err((api, version, cause)) => return Some(InFlight::End(End::Refused { api, version, cause })),
         };
+        let client_id = request.client_id.clone().and_then(|range| frame.get(range));
+        if let Some(id) = client_id.map(|id| truncated(id, MAX_CLIENT_ID_BYTES)).filter(|id| **id != *self.client_id) {
+            self.change_client_id(id);
+        }
+        self.info.meter.request(request.api, size);
         // A small frame of a request that waits must not keep the whole read buffer. Produce frees its frame itself.
         if size <= SMALL_FRAME && request.api != ApiKey::Produce {
             frame = BytesMut::from(&frame[..]);
@@ -414,7 +391,7 @@ impl Connection {
         let (server, broker, info) = (&self.server, self.broker.as_ref(), &self.info);
         let result = stopwatch.first(|| dispatch::handle(server, broker, info, &request, frame, permit));
         if request.api == ApiKey::ApiVersions {
-            self.state.identified(info);
+            self.state.identified(info, &self.client_id);
         }
         self.is_exclusive = matches!(result, Ok(HandlerResult::Exclusive(_)));
         match result {
@@ -426,6 +403,13 @@ impl Connection {
             Ok(HandlerResult::Nothing { mute_ms }) => Some(InFlight::Nothing { mute_ms }),
             Err(cause) => Some(InFlight::End(refused(&request, cause))),
         }
+    }
+
+    #[cold]
+    fn change_client_id(&mut self, client_id: &[u8]) {
+        self.server.connections.collect(&self.info.meter);
+        self.client_id = client_id.into();
+        self.state.identified(&self.info, client_id);
     }
 
     /// Reads the header of a request on a listener with SASL, if the client may send it.
@@ -440,7 +424,7 @@ impl Connection {
         let identity = session.identity().filter(is_new);
         if let Some(identity) = identity {
             self.state.authentication_awaited(None);
-            let ConnectionInfo { peer, listener, software, sasl, stream_ended, .. } = &*self.info;
+            let ConnectionInfo { peer, listener, software, sasl, stream_ended, meter, .. } = &*self.info;
             self.info = Arc::new(ConnectionInfo {
                 peer: *peer,
                 listener: Arc::clone(listener),
@@ -449,7 +433,9 @@ impl Connection {
                 software: software.clone(),
                 sasl: sasl.clone(),
                 stream_ended: Arc::clone(stream_ended),
+                meter: Arc::clone(meter),
             });
+            self.state.identified(&self.info, &self.client_id);
         }
         Ok(request)
     }
@@ -511,6 +497,7 @@ impl Connection {
             }
             if !ready.is_empty() {
                 let sending = Instant::now();
+                self.info.meter.sent(size_bytes(&ready));
                 if let Some(sent) = try_send(&self.transport, &ready)? {
                     self.send_rest(&ready, sent).await?;
                 }
@@ -575,6 +562,7 @@ impl Connection {
     /// Mutes the connection for a quota (KIP-219). Waiting requests continue.
     async fn mute(&mut self, ms: i32) {
         let Ok(ms @ 1..) = u64::try_from(ms) else { return };
+        self.info.meter.throttled(ms);
         self.state.enter(Phase::Working);
         // Drop the place of a half-read frame among those that wait for memory: others must not wait for this client.
         let _paused = self.half_read.take().map(|_| self.state.pause_frame_deadline());

@@ -22,7 +22,10 @@ use super::listener_traffic::{ListenerCounts, ListenerTraffic, Software};
 use super::memory_waits::MemoryWaits;
 use super::old_clients::OldClients;
 use super::read_buffer::ParkedBuffer;
+use crate::client_traffic::{Client, ClientTraffic, Meter};
 use crate::context::ConnectionInfo;
+use crate::quota::NAME_BYTES_MAX;
+use crate::topic_clients::{MAX_SOFTWARE_BYTES, truncated};
 use ottla_env::log_limit::LogLimit;
 
 /// Interval between two checks of all connections.
@@ -110,6 +113,7 @@ pub struct ConnectionState {
     pub(super) parked: ParkedBuffer,
     /// For metrics; `None` during the TLS handshake.
     software: Mutex<Option<Arc<Software>>>,
+    pub(super) meter: Arc<Meter>,
 }
 
 impl ConnectionState {
@@ -129,6 +133,7 @@ impl ConnectionState {
             close: Notify::new(),
             parked: ParkedBuffer::default(),
             software: Mutex::default(),
+            meter: Arc::default(),
         }
     }
 
@@ -179,10 +184,22 @@ impl ConnectionState {
         self.is_of_controller.store(true, Ordering::Relaxed);
     }
 
-    /// Notes the library of the client, as far as it is known.
+    /// Notes the client, as far as it is known.
     #[cold]
-    pub(super) fn identified(&self, client: &ConnectionInfo) {
-        *self.software.lock() = Some(Arc::new(Software::of(client)));
+    pub(super) fn identified(&self, info: &ConnectionInfo, client_id: &[u8]) {
+        *self.software.lock() = Some(Arc::new(Software::of(info)));
+        if info.listener.is_controller {
+            return;
+        }
+        let text = |text: &str, max| String::from_utf8_lossy(truncated(text.as_bytes(), max)).into_owned();
+        let [library, version] = <[&str; 2]>::from(info.software()).map(|part| text(part, MAX_SOFTWARE_BYTES));
+        let client = Client {
+            user: Some(text(&info.principal.to_string(), NAME_BYTES_MAX)),
+            host: Some(info.peer.ip().to_canonical()),
+            id: Some(String::from_utf8_lossy(client_id).into_owned()),
+            software: (!library.is_empty()).then(|| format!("{library} {version}")),
+        };
+        self.meter.identify(client, info.is_authenticated());
     }
 
     /// Notes that a node sends requests on the connection.
@@ -289,6 +306,7 @@ pub struct Connections {
     pub(super) oversized_waits: MemoryWaits,
     open: Mutex<HashMap<u64, Arc<ConnectionState>>>,
     listeners: Mutex<BTreeMap<String, Arc<ListenerTraffic>>>,
+    traffic: Mutex<ClientTraffic>,
 }
 
 impl Connections {
@@ -301,7 +319,30 @@ impl Connections {
 
     /// Removes a connection.
     pub fn remove(&self, id: u64) {
-        self.open.lock().remove(&id);
+        let state = self.open.lock().remove(&id);
+        state.inspect(|state| self.collect(&state.meter));
+    }
+
+    /// Adds the counts of a connection to those of its client.
+    pub(super) fn collect(&self, meter: &Meter) {
+        self.traffic.lock().collect(meter, time::monotonic_ms());
+    }
+
+    fn meters(&self) -> Vec<Arc<Meter>> {
+        self.open.lock().values().map(|state| Arc::clone(&state.meter)).collect()
+    }
+
+    fn collect_all(&self, now_ms: i64) {
+        let meters = self.meters();
+        let mut traffic = self.traffic.lock();
+        meters.iter().filter(|meter| meter.is_authenticated()).for_each(|meter| traffic.collect(meter, now_ms));
+        traffic.expire(now_ms);
+    }
+
+    /// The traffic of the last minute, as a JSON object for each client.
+    pub(crate) fn client_traffic(&self, now_ms: i64) -> Vec<String> {
+        let meters = self.meters();
+        self.traffic.lock().describe(&meters, now_ms)
     }
 
     /// Number of open connections.
@@ -419,6 +460,7 @@ pub async fn run(connections: Arc<Connections>, memory: Pool, max_idle_ms: i64) 
         }
         was_exhausted = is_exhausted;
         connections.reap(time::monotonic_ms(), TimeLimits::new(max_idle_ms, memory.is_scarce()));
+        connections.collect_all(time::monotonic_ms());
     }
 }
 

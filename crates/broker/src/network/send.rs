@@ -55,7 +55,7 @@ pub(super) fn try_send(transport: &Transport, responses: &[Response]) -> io::Res
     Ok((!is_complete).then_some(sent))
 }
 
-fn size_bytes(responses: &[Response]) -> usize {
+pub(super) fn size_bytes(responses: &[Response]) -> usize {
     let records = |response: &Response| response.holes.iter().map(|hole| hole.len as usize).sum::<usize>();
     responses.iter().map(|response| response.bytes.len() + records(response)).sum()
 }

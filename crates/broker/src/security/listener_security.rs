@@ -10,6 +10,7 @@ use ottla_env::time;
 use ottla_metadata::config::Settings;
 use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::kerberos::KerberosService;
+use ottla_security::ssl::served::ServedCertificate;
 use ottla_security::{Secret, Transport};
 
 use super::bearer::BearerTokens;
@@ -43,6 +44,11 @@ pub(crate) struct ListenerSasl {
 }
 
 impl ListenerSecurity {
+    /// The certificate that new connections get.
+    pub(crate) fn certificate(&self) -> Option<&ServedCertificate> {
+        self.tls.as_ref()?.side.certificate.as_ref()
+    }
+
     /// Does the TLS handshake, if the listener has TLS. Returns the principal of the client's certificate.
     ///
     /// # Errors

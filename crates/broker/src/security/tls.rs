@@ -6,6 +6,7 @@ use ottla_metadata::config::Settings;
 use ottla_metadata::config::of_listener::OfListener;
 use ottla_security::ssl::expiry::Expiries;
 use ottla_security::ssl::renewal::{LoadedStores, Verifiers};
+use ottla_security::ssl::served::ServedCertificate;
 use ottla_security::ssl::{CertificateNames, ClientAuth, PrincipalMapper, SslConfig};
 use ottla_security::{TlsClientConfig, TlsServerConfig};
 
@@ -54,6 +55,7 @@ const IN_STEPS: &str = "Change the truststores of all nodes and their keystores 
 pub(super) struct Accepting {
     pub(super) server: Arc<TlsServerConfig>,
     pub(super) mapper: PrincipalMapper,
+    pub(super) certificate: Option<ServedCertificate>,
 }
 
 pub(super) type ServerTls = Tls<Accepting>;
@@ -130,7 +132,8 @@ impl ServerTls {
     ) -> Result<Built<Self>, String> {
         let rules = file.of_listener(listener).get("ssl.principal.mapping.rules").unwrap_or_default();
         Self::build(listener, verifiers, inputs, file, in_use, |config| {
-            Ok(Accepting { mapper: PrincipalMapper::parse(rules)?, server: config.server()? })
+            let certificate = ServedCertificate::of(listener, config);
+            Ok(Accepting { mapper: PrincipalMapper::parse(rules)?, server: config.server()?, certificate })
         })
     }
 

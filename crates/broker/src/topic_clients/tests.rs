@@ -27,6 +27,7 @@ fn connection(user: &str, host: u16) -> Arc<ConnectionInfo> {
         software: ("lib".to_owned(), "1.0".to_owned()).into(),
         sasl: None,
         stream_ended: Arc::default(),
+        meter: Arc::default(),
     })
 }
 

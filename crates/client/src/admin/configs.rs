@@ -157,22 +157,7 @@ impl Admin {
         changes: &[(String, ConfigChange)],
         validate_only: bool,
     ) -> Result<(), Error> {
-        let (resource_type, name) = resource.type_and_name();
-        let configs = changes.iter().map(|(name, change)| {
-            let (config_operation, value) = change.operation_and_value();
-            AlterableConfig { name, config_operation, value, ..Default::default() }
-        });
-        let altered = AlterConfigsResource {
-            resource_type,
-            resource_name: &name,
-            configs: configs.collect(),
-            ..Default::default()
-        };
-        let request = IncrementalAlterConfigsRequest { resources: vec![altered], validate_only, ..Default::default() };
-        let response = self.connection_for(resource).await?.send(&request).await?;
-        let response = response.decode()?;
-        let result = response.responses.first().ok_or_else(|| missing(resource))?;
-        check(result.error_code, || format!("configuration of {}", describe(resource)), result.error_message)
+        alter(&self.connection_for(resource).await?, resource, changes, validate_only).await
     }
 
     /// The connection to the broker itself for its configuration, to any broker for others.
@@ -182,6 +167,26 @@ impl Admin {
             _ => self.cluster.any_broker().await,
         }
     }
+}
+
+pub(super) async fn alter(
+    connection: &Connection,
+    resource: &ConfigResource,
+    changes: &[(String, ConfigChange)],
+    validate_only: bool,
+) -> Result<(), Error> {
+    let (resource_type, name) = resource.type_and_name();
+    let configs = changes.iter().map(|(name, change)| {
+        let (config_operation, value) = change.operation_and_value();
+        AlterableConfig { name, config_operation, value, ..Default::default() }
+    });
+    let altered =
+        AlterConfigsResource { resource_type, resource_name: &name, configs: configs.collect(), ..Default::default() };
+    let request = IncrementalAlterConfigsRequest { resources: vec![altered], validate_only, ..Default::default() };
+    let response = connection.send(&request).await?;
+    let response = response.decode()?;
+    let result = response.responses.first().ok_or_else(|| missing(resource))?;
+    check(result.error_code, || format!("configuration of {}", describe(resource)), result.error_message)
 }
 
 fn missing(resource: &ConfigResource) -> Error {

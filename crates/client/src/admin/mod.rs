@@ -12,6 +12,7 @@ mod broker_login;
 mod cluster;
 mod configs;
 mod consumer_groups;
+mod decommission;
 mod delegation_tokens;
 mod groups;
 mod listing;
@@ -66,7 +67,7 @@ pub use share_groups::{ShareGroupDescription, ShareMemberDescription, ShareOffse
 pub use streams_groups::{
     StreamsAssignment, StreamsGroupDescription, StreamsMemberDescription, StreamsTasks, SubtopologyDescription,
 };
-pub use timeline::{BALANCE, LINKS, TIMELINE};
+pub use timeline::{BALANCE, CERTIFICATES, CLIENTS, LINKS, TIMELINE};
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ActiveProducer, DescribedTransaction, ListedTransaction};
 pub use users::UserCredentials;

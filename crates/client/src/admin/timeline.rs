@@ -1,4 +1,4 @@
-//! Requests that only brokers of Ottla answer: the timeline of the cluster, and the report of its automatic balance.
+//! Requests that only brokers of Ottla answer: the timeline of the cluster, and the reports of one broker.
 
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -16,6 +16,14 @@ pub const BALANCE: i8 = 101;
 /// Endpoint type of DescribeCluster with which an Ottla broker returns its report on cluster links.
 #[doc(hidden)]
 pub const LINKS: i8 = 110;
+
+/// Endpoint type of DescribeCluster with which an Ottla broker returns the traffic of its clients.
+#[doc(hidden)]
+pub const CLIENTS: i8 = 120;
+
+/// Endpoint type of DescribeCluster with which an Ottla broker returns the certificates of its listeners.
+#[doc(hidden)]
+pub const CERTIFICATES: i8 = 121;
 
 /// The first version of DescribeCluster with an endpoint type.
 const FIRST_VERSION_WITH_TYPE: i16 = 1;
@@ -48,6 +56,24 @@ impl Admin {
     #[doc(hidden)]
     pub async fn link_report(&self, broker: i32) -> Result<Option<String>, Error> {
         Ok(self.told(broker, LINKS, "the status of cluster links").await?.map(|parts| parts.concat()))
+    }
+
+    /// The recent traffic of a broker's clients, as a JSON object for each. `None` from Apache Kafka.
+    ///
+    /// # Errors
+    /// When the broker does not respond, or denies the request.
+    #[doc(hidden)]
+    pub async fn client_traffic(&self, broker: i32) -> Result<Option<Vec<String>>, Error> {
+        self.told(broker, CLIENTS, "the list of clients").await
+    }
+
+    /// The certificates that a broker's listeners present, as a JSON object for each. `None` from Apache Kafka.
+    ///
+    /// # Errors
+    /// When the broker does not respond, or denies the request.
+    #[doc(hidden)]
+    pub async fn served_certificates(&self, broker: i32) -> Result<Option<Vec<String>>, Error> {
+        self.told(broker, CERTIFICATES, "the list of certificates").await
     }
 
     /// The hosts of an answer to DescribeCluster, in whose place a broker of Ottla has texts. `None` if it does not

@@ -14,6 +14,8 @@ pub(super) struct PartitionTracker {
     target: Option<(i64, i64)>,
     /// How long the committed offset was seen to stay below the previous target, and below the current one.
     target_waits_ms: [i64; 2],
+    /// Whether it has had unread records and the same committed offset since the first sample.
+    waits_since_start: bool,
     /// The offsets at two commits that are at least [`RATE_PERIOD_MS`] apart, or at the first sample.
     pub(super) marks: [Totals; 2],
 }
@@ -28,6 +30,7 @@ impl PartitionTracker {
             waiting: sample.is_waiting().then_some((now_ms, now_ms)),
             target: (sample.lag > 0).then_some((sample.committed + sample.lag, now_ms)),
             target_waits_ms: [0; 2],
+            waits_since_start: sample.lag > 0,
             marks: [Totals { at_ms: now_ms, read: sample.committed, written: sample.end, has_lag: false }; 2],
         }
     }
@@ -35,6 +38,7 @@ impl PartitionTracker {
     pub(super) fn add(&mut self, sample: &Sample, now_ms: i64) {
         let (was, mut now) = (*self, Self::new(sample, now_ms));
         let has_committed = now.committed != was.committed;
+        now.waits_since_start &= was.waits_since_start && !has_committed;
         if let (Some((first_ms, _)), Some(_), false) = (was.waiting, now.waiting, has_committed) {
             now.waiting = Some((first_ms, now_ms));
         }
@@ -55,8 +59,11 @@ impl PartitionTracker {
         self.waiting.map_or(0, |(first_ms, last_ms)| last_ms - first_ms)
     }
 
-    /// How long records have recently waited at least until they were committed. Their timestamps do not matter.
-    pub(super) fn delay_ms(&self) -> i64 {
-        self.target_waits_ms[0].max(self.target_waits_ms[1])
+    /// Whether the unread records of a sample have waited for longer than `allowed_ms`. New records can have old
+    /// timestamps, so these decide only while no commit has been observed.
+    pub(super) fn has_backlog(&self, sample: &Sample, allowed_ms: i64) -> bool {
+        let is_delayed = self.target_waits_ms[0].max(self.target_waits_ms[1]) > allowed_ms;
+        let has_not_moved = self.waits_since_start && sample.committed == self.committed;
+        sample.lag > 0 && sample.lag_ms.map_or(is_delayed, |ms| ms > allowed_ms && (is_delayed || has_not_moved))
     }
 }

@@ -3,10 +3,11 @@
 //! Committed offsets advance in steps, every few seconds or minutes. Rates are therefore measured from one commit to
 //! another, and a stall is judged against the group's own commit interval.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use ottla_protocol::group_progress::{Backlog, Rates, TopicProgress};
+use ottla_protocol::group_progress::{Backlog, MAX_NAMED, Rates, TopicProgress};
 
 use super::Lag;
 use super::partition_tracker::PartitionTracker;
@@ -108,8 +109,11 @@ impl Trackers {
     /// The state of a group in its last samples, which are ordered by topic, with what earlier samples add.
     #[must_use]
     pub fn progress(&self, group: &Arc<str>, samples: &[Sample]) -> Vec<TopicProgress> {
+        let tracker = |topic: &Arc<str>| self.0.get(&(Arc::clone(group), Arc::clone(topic)));
+        let is_busy = by_topic(samples).filter_map(|(topic, _)| tracker(topic)).any(Tracker::is_busy);
         let of_topic = |(topic, samples): (&Arc<str>, &[Sample])| {
             let mut progress = TopicProgress {
+                is_busy,
                 topic: topic.to_string(),
                 lag: samples.iter().map(|sample| sample.lag).sum(),
                 lag_ms: samples.iter().try_fold(0, |oldest: i64, sample| Some(oldest.max(sample.lag_ms?))),
@@ -121,7 +125,7 @@ impl Trackers {
                 commit_interval_ms: ASSUMED_INTERVAL_MS,
                 ..TopicProgress::default()
             };
-            if let Some(tracker) = self.0.get(&(Arc::clone(group), Arc::clone(topic))) {
+            if let Some(tracker) = tracker(topic) {
                 tracker.complete(&mut progress, samples);
             }
             progress
@@ -155,6 +159,8 @@ struct Tracker {
     has_members: bool,
     has_committed: bool,
     commits_without_members: bool,
+    /// Until when the last commit within a backlog shows that the group is still reading.
+    busy_until_ms: i64,
 }
 
 /// How far the offsets have advanced.
@@ -183,6 +189,7 @@ impl Tracker {
             has_members,
             has_committed: false,
             commits_without_members: false,
+            busy_until_ms: now_ms,
         }
     }
 
@@ -209,7 +216,8 @@ impl Tracker {
             return;
         }
         let mut totals = Totals { at_ms: now_ms, has_lag: has_lag(samples), ..self.latest };
-        let mut longest_wait_ms = None;
+        let (mut longest_wait_ms, mut has_read_backlog) = (None, false);
+        let allowed_ms = self.commit_interval_ms() + ALLOWANCE_MS;
         for sample in samples {
             let at = self.position(sample).unwrap_or_else(|at| {
                 self.partitions.insert(at, PartitionTracker::new(sample, now_ms));
@@ -218,12 +226,15 @@ impl Tracker {
             let Some(partition) = self.partitions.get_mut(at) else { continue };
             totals.read = totals.read.saturating_add(sample.committed - partition.committed);
             totals.written = totals.written.saturating_add(sample.end - partition.end);
-            if sample.committed != partition.committed {
-                longest_wait_ms = longest_wait_ms.max(Some(partition.waited_ms()));
-            }
+            let wait_ms = (sample.committed != partition.committed).then(|| partition.waited_ms());
             partition.add(sample, now_ms);
+            longest_wait_ms = longest_wait_ms.max(wait_ms);
+            has_read_backlog |= wait_ms.is_some() && partition.has_backlog(sample, allowed_ms);
         }
         if let Some(wait_ms) = longest_wait_ms {
+            if has_read_backlog {
+                self.busy_until_ms = now_ms + STALL_MS.max(2 * wait_ms.min(MAX_INTERVAL_MS));
+            }
             self.add_wait(wait_ms, now_ms);
             self.has_committed = true;
             self.commits_without_members = !self.has_members;
@@ -272,6 +283,10 @@ impl Tracker {
         usual_ms.max(self.waits_ms[1].min(self.waits_ms[2]))
     }
 
+    fn is_busy(&self) -> bool {
+        self.latest.at_ms < self.busy_until_ms
+    }
+
     fn complete(&self, progress: &mut TopicProgress, samples: &[Sample]) {
         if self.is_rewound(samples) {
             return;
@@ -280,10 +295,12 @@ impl Tracker {
         let limit_ms = STALL_MS.max(2 * interval_ms);
         let unchanged =
             |now: &Sample| self.earlier(now).filter(|was| now.is_waiting() && was.committed == now.committed);
-        for waited_ms in samples.iter().filter_map(unchanged).map(PartitionTracker::waited_ms) {
-            progress.waiting_ms = progress.waiting_ms.max(waited_ms);
-            progress.stalled_partitions += i64::from(waited_ms >= limit_ms);
-        }
+        let mut waiting = Vec::from_iter(samples.iter().filter_map(unchanged));
+        waiting.sort_by_key(|partition| Reverse(partition.waited_ms()));
+        progress.waiting_ms = waiting.first().map_or(0, |partition| partition.waited_ms());
+        waiting.retain(|partition| partition.waited_ms() >= limit_ms);
+        progress.stalled_partitions = waiting.len() as i64;
+        progress.stalled = waiting.iter().take(MAX_NAMED).map(|partition| partition.index).collect();
         progress.commit_interval_ms = interval_ms;
         progress.has_committed = self.has_committed;
         progress.commits_without_members = self.commits_without_members;
@@ -293,11 +310,17 @@ impl Tracker {
 
     fn backlog(&self, samples: &[Sample], allowed_ms: i64) -> Backlog {
         let mut backlog = Backlog { rates: Some(Rates::default()), ..Backlog::default() };
-        for sample in samples.iter().filter(|sample| sample.lag > 0 && sample.lag_ms.is_none_or(|ms| ms > allowed_ms)) {
-            let Some(partition) = self.earlier(sample).filter(|was| was.delay_ms() > allowed_ms) else { continue };
+        for sample in samples {
+            let Some(partition) = self.earlier(sample).filter(|was| was.has_backlog(sample, allowed_ms)) else {
+                continue;
+            };
             let both = backlog.rates.zip(between(&partition.marks[0], &partition.marks[1]));
-            let rates = both.map(|(a, b)| Rates { read: a.read + b.read, written: a.written + b.written });
-            backlog = Backlog { partitions: backlog.partitions + 1, lag: backlog.lag + sample.lag, rates };
+            backlog.rates = both.map(|(a, b)| Rates { read: a.read + b.read, written: a.written + b.written });
+            backlog.partitions += 1;
+            backlog.lag += sample.lag;
+            if backlog.named.len() < MAX_NAMED {
+                backlog.named.push(partition.index);
+            }
         }
         backlog
     }

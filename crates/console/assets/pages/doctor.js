@@ -1,5 +1,5 @@
 // The findings of `ottla doctor`. They quote names and values that users chose, so they are only ever text nodes.
-import { api, count, h, many, pill, prose } from "../dom.js";
+import { api, capital, count, h, many, pill, prose, table } from "../dom.js";
 import { TITLES } from "../check-titles.js";
 import { commandBox } from "../command.js";
 import { isInternal, label, topicLink } from "../names.js";
@@ -12,9 +12,6 @@ const OF_PARTITIONS = ["offline", "under-min-isr", "under-replicated", "one-rack
 const PARTITION_EFFECTS = ["offline", "under-min-isr", "under-replicated"];
 const NODE_EFFECTS = ["lagging-voter", "old-metadata"];
 
-/** Capitalizes the first word, unless it is the name of a property, a file or a host. */
-const capital = (text) => /^(?:[a-z']+|dead-letter)(?:[,:]? |$)/.test(text)
-  ? text[0].toUpperCase() + text.slice(1) : text;
 const sentence = (text) => prose(capital(text) + (/[.!?]$/.test(text) ? "" : "."));
 const nodeId = (subject) => /^(?:broker|controller|node) (\d+)$/.exec(subject)?.[1];
 const isOneBroker = ({ check, on }) => check === "fenced-broker" && on.length === 1;
@@ -88,10 +85,14 @@ function summary(report, findings) {
     h("b", {}, text), " ", h("span", {}, sentence(checked), skipped && [" ", sentence(skipped)])));
 }
 
+const certificates = (served) => served?.length > 0 && [h("h2", {}, "Certificates that the listeners serve"), table([
+  ["Node", "node"], ["Listener", "listener"], ["Subject", "subject"], ["Issuer", "issuer"], ["Expires", "expires"], ["SHA-256", "sha256"],
+].map(([name, field]) => ({ name, value: (one) => one[field], class: "name" })), served)];
+
 export async function show() {
   const report = await api("/doctor"), findings = grouped(report.findings);
   return h("div", { class: "findings" }, h("h1", {}, "Doctor"), summary(report, findings), findings.map(card),
     findings.length > 0 && h("p", { class: "muted" },
       prose("Add your `--bootstrap-server` and `--command-config` to the `ottla` commands.")),
-    h("h2", {}, "Not checked"), h("ul", {}, report.not_checked.map((text) => h("li", {}, sentence(text)))));
+    certificates(report.certificates), h("h2", {}, "Not checked"), h("ul", {}, report.not_checked.map((text) => h("li", {}, sentence(text)))));
 }

@@ -60,7 +60,7 @@ const partitions = (found) => table([
 const rebalances = (found) => found.rebalances?.length ? table([
   { name: "Started", value: (r) => r.started_ms, cell: (r) => time(r.started_ms), class: "time" }, { name: "Duration", value: (r) => r.duration_ms, cell: (r) => r.duration_ms == null ? pill("running") : duration(r.duration_ms), number: true },
   { name: "Reason", value: (r) => r.reason, class: "name" },
-], found.rebalances.toReversed()) : empty(found.rebalances ? "The group has not rebalanced since this node became its coordinator." : "Rebalance history is only available on the group's coordinator. Open that node's console.");
+], found.rebalances.toReversed()) : empty(found.rebalances ? "The group has not rebalanced since its coordinator took over." : "The group's coordinator does not report rebalances.");
 
 /** Tiles for a share group with a retry backoff or expiration. */
 function retries(found) {
@@ -118,5 +118,5 @@ export async function show([name, tab = ""], signal) {
   const content = tab === "configs" ? configs(await api(path("groups", name, "configs")), may("alter_group_config") ? ["alter_group_config", { group: name }] : null)
     : found ? await overview(name, signal, found, buttons) : empty("Page not found.");
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, label(name), h("small", {}, found?.assignor)), buttons),
-    tabs(path("groups", name), [["", "Overview"], ["configs", "Configuration"]], tab), content);
+    tabs(path("groups", name), [["", "Overview"], ...may("describe_group_config") ? [["configs", "Configuration"]] : []], tab), content);
 }

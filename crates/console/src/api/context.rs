@@ -6,7 +6,6 @@ use std::sync::Arc;
 use ottla_actions::{ANONYMOUS, Fault, Host, Scope, Servers};
 use ottla_admin::report::GroupHistory;
 use ottla_records::Records;
-use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::clusters::Visitor;
@@ -68,10 +67,6 @@ impl Host for Context {
 
     fn lag_trend(&self, group: &str) -> Vec<(i64, i64)> {
         self.cluster.node.lag_trend(group)
-    }
-
-    fn rebalances(&self, group: &str) -> Value {
-        json!(self.cluster.node.rebalances(group))
     }
 
     fn group_history(&self) -> GroupHistory {

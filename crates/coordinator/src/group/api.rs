@@ -241,6 +241,8 @@ pub struct LeaveRequest {
     pub group_id: String,
     /// Members to remove.
     pub members: Vec<LeavingMember>,
+    /// Why the first of them leaves, in the words of its client (KIP-800).
+    pub reason: Option<String>,
 }
 
 /// A member to remove. An administrator names a static member by its instance id alone.
@@ -566,6 +568,11 @@ impl SyncResponse {
 }
 
 impl LeaveRequest {
+    /// The reason of the rebalance. It continues a sentence that begins with the members.
+    pub(crate) fn departure(&self) -> String {
+        self.reason.as_ref().map_or_else(|| "left".to_owned(), |reason| format!("left ({reason})"))
+    }
+
     /// The response for a group that does not exist: UNKNOWN_MEMBER_ID for each member.
     pub(crate) fn unknown_members(&self) -> LeaveResponse {
         let unknown = |m: &LeavingMember| (m.clone(), ErrorCode::UnknownMemberId);

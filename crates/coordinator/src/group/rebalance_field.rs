@@ -1,39 +1,44 @@
-//! The last rebalance of a group as a tagged field of DescribeGroups (KIP-482). Apache Kafka's protocol does not carry
-//! it.
+//! The recent rebalances of a group as a tagged field of DescribeGroups (KIP-482). Apache Kafka's protocol does not
+//! carry them.
 //!
-//! ```text
-//!   DescribeGroups, with field 10000 (empty)  ──>  DescribedGroup, with field 10000
-//!                                                    empty                                  the group has not rebalanced
-//!                                                    started_ms i64, duration_ms i64, reason
-//! ```
-//! Only a request with the field gets it, so that responses to other clients are those of Apache Kafka. Other brokers
-//! ignore it.
+//! The field of the request is empty. That of a group has the rebalances, the oldest first: `started_ms` (int64),
+//! `duration_ms` (int64) and `reason` (compact string). Only a request with the field gets it, so that responses to
+//! other clients are those of Apache Kafka.
+
+use ottla_protocol::reader::Reader;
+use ottla_protocol::writer::Writer;
 
 use super::rebalances::Rebalance;
 
-/// Tag of the field in the request and in each group of the response. Apache Kafka counts its tags from 0.
-pub const TAG: u32 = ottla_protocol::tagged_fields::LAST_REBALANCE;
+/// Tag of the field in the request and in each group of the response.
+pub const TAG: u32 = ottla_protocol::tagged_fields::REBALANCES;
 /// Duration of a rebalance that goes on.
 const RUNNING: i64 = -1;
 
-/// Encodes the last of these rebalances.
+/// Encodes the field of a group.
 #[must_use]
 pub fn encode(rebalances: &[Rebalance]) -> Vec<u8> {
-    let Some(last) = rebalances.last() else { return Vec::new() };
-    let duration_ms = last.duration_ms.unwrap_or(RUNNING);
-    [&last.started_ms.to_be_bytes(), &duration_ms.to_be_bytes(), last.reason.as_bytes()].concat()
+    let mut w = Writer::new();
+    for rebalance in rebalances {
+        w.i64(rebalance.started_ms);
+        w.i64(rebalance.duration_ms.unwrap_or(RUNNING));
+        w.bytes(true, rebalance.reason.as_bytes());
+    }
+    w.into_bytes()
 }
 
-/// Decodes the field; `None` if the group has not rebalanced.
+/// Decodes the field of a group; `None` if it is malformed.
 #[must_use]
-pub fn decode(field: &[u8]) -> Option<Rebalance> {
-    let (started_ms, rest) = field.split_first_chunk()?;
-    let (duration_ms, reason) = rest.split_first_chunk()?;
-    Some(Rebalance {
-        started_ms: i64::from_be_bytes(*started_ms),
-        duration_ms: Some(i64::from_be_bytes(*duration_ms)).filter(|ms| *ms != RUNNING),
-        reason: String::from_utf8_lossy(reason).into_owned(),
-    })
+pub fn decode(field: &[u8]) -> Option<Vec<Rebalance>> {
+    let (mut r, mut rebalances) = (Reader::new(field), Vec::new());
+    while r.remaining() > 0 {
+        rebalances.push(Rebalance {
+            started_ms: r.i64().ok()?,
+            duration_ms: Some(r.i64().ok()?).filter(|ms| *ms != RUNNING),
+            reason: r.string(true, "reason").ok()?.to_owned(),
+        });
+    }
+    Some(rebalances)
 }
 
 #[cfg(test)]
@@ -41,12 +46,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_rebalance_survives_a_round_trip() {
+    fn rebalances_survive_a_round_trip() {
         let rebalance = |duration_ms| Rebalance { started_ms: 5, duration_ms, reason: "member ä joined".to_owned() };
-        let (ended, running) = (rebalance(Some(0)), rebalance(None));
-        assert_eq!(decode(&encode(&[running.clone(), ended.clone()])), Some(ended));
-        assert_eq!(decode(&encode(std::slice::from_ref(&running))), Some(running));
-        assert_eq!(decode(&encode(&[])), None);
+        for rebalances in [vec![], vec![rebalance(Some(0)), rebalance(None)]] {
+            assert_eq!(decode(&encode(&rebalances)), Some(rebalances));
+        }
         assert_eq!(decode(b"too short"), None);
     }
 }

@@ -238,7 +238,11 @@ impl Driver {
 
     pub fn leave(&mut self, member_id: &str, instance: Option<&str>) -> LeaveResponse {
         let leaving = LeavingMember { member_id: member_id.to_owned(), group_instance_id: instance.map(str::to_owned) };
-        let token = self.send(GroupRequest::Leave(LeaveRequest { group_id: GROUP.into(), members: vec![leaving] }));
+        let token = self.send(GroupRequest::Leave(LeaveRequest {
+            group_id: GROUP.into(),
+            members: vec![leaving],
+            reason: None,
+        }));
         match self.replies.remove(&token) {
             Some(GroupResponse::Leave(response)) => response,
             other => panic!("LeaveGroup is not answered: {other:?}"),

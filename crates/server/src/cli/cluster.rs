@@ -1,14 +1,17 @@
-//! `ottla cluster describe|explain|join|replicate|reassign|drain|elect-leaders|quorum`. Commands that change something
-//! print a plan, and carry it out with `--execute`.
+//! `ottla cluster`. Commands that move replicas or change the voters print a plan, and carry it out with `--execute`.
 
+pub(super) mod can_stop;
+pub(super) mod clients;
 mod describe;
 mod elect;
 mod events;
 mod explain;
 mod join;
 mod moves;
+mod progress;
 mod quorum;
 mod reassign;
+mod remove;
 mod replicate;
 
 use std::process::ExitCode;
@@ -30,8 +33,16 @@ pub(crate) enum ClusterCommand {
     Replicate(replicate::ReplicateArgs),
     /// Redistribute topic replicas across brokers
     Reassign(reassign::ReassignArgs),
-    /// Move all replicas off a broker before decommissioning it
-    Drain(reassign::DrainArgs),
+    /// Cordon a broker, and move all its replicas to other brokers
+    Drain(remove::RemoveArgs),
+    /// Drain a node, remove its vote, and unregister it after you have stopped it
+    Remove(remove::RemoveArgs),
+    /// List the reassignments in progress with their remaining time, change their throttle, or cancel them
+    Moves(progress::MovesArgs),
+    /// Check whether a node may stop now, or wait until it may
+    CanStop(can_stop::CanStopArgs),
+    /// List the requests, bytes, errors and throttle time of each client in the last minute
+    Clients(clients::ClientsArgs),
     /// Move partition leadership back to the preferred replicas
     ElectLeaders(elect::ElectArgs),
     /// Add or remove voters of the controller quorum
@@ -46,7 +57,11 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
         ClusterCommand::Join(args) => join::run(args).await,
         ClusterCommand::Replicate(args) => replicate::run(args).await,
         ClusterCommand::Reassign(args) => reassign::run(args).await,
-        ClusterCommand::Drain(args) => reassign::drain(args).await,
+        ClusterCommand::Drain(args) => Box::pin(remove::drain(args)).await,
+        ClusterCommand::Remove(args) => Box::pin(remove::run(args)).await,
+        ClusterCommand::Moves(args) => Box::pin(progress::run(args)).await,
+        ClusterCommand::CanStop(args) => can_stop::run(args).await,
+        ClusterCommand::Clients(args) => clients::run(args).await,
         ClusterCommand::ElectLeaders(args) => elect::run(args).await,
         ClusterCommand::Quorum(command) => quorum::run(command).await,
     }

@@ -13,7 +13,7 @@ use ottla_audit::AuditLog;
 use ottla_client::ClientConfig;
 use ottla_client::connection::Address;
 use ottla_config::Settings;
-use ottla_console::{Access, Check, ClientMetrics, ConsoleConfig, Entrance, Figures, Node, Options, Probe, Rebalance};
+use ottla_console::{Access, Check, ClientMetrics, ConsoleConfig, Entrance, Figures, Node, Options, Probe};
 use ottla_env::{fs, net};
 use ottla_http::HttpServer;
 
@@ -146,10 +146,6 @@ impl Node for Beside {
 
     fn lag_trend(&self, _: &str) -> Vec<(i64, i64)> {
         Vec::new()
-    }
-
-    fn rebalances(&self, _: &str) -> Option<Vec<Rebalance>> {
-        None
     }
 
     fn config_origins(&self) -> BTreeMap<String, String> {

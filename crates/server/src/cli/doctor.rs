@@ -15,13 +15,13 @@ use clap::Args;
 use ottla_admin::doctor::collect::{self, Collected};
 use ottla_admin::doctor::facts::Facts;
 use ottla_admin::doctor::finding::{Finding, Severity, named};
-use ottla_admin::doctor::{Report, checks, summary};
+use ottla_admin::doctor::{NodeCertificate, Report, summary};
 use ottla_admin::endpoints::CONNECT;
 use ottla_client::{Admin, Error};
 
 use super::connect::ConnectArgs;
 use crate::exit;
-use crate::output::{self, Format, OutputArgs};
+use crate::output::{self, Format, OutputArgs, Table};
 
 /// Time to connect to a broker. A firewall that swallows connections costs as much for each of them.
 pub(super) const SETUP_TIMEOUT_MS: &str = "4000";
@@ -52,18 +52,18 @@ pub(super) async fn examine(admin: &Admin, connect: &ConnectArgs) -> Result<(Fac
 
 fn evaluate(Collected { mut facts, not_checked }: Collected, connect: &ConnectArgs) -> (Facts, Report) {
     machine::add_local_brokers(&mut facts);
-    let mut findings = checks::run(&facts);
-    findings.iter_mut().for_each(|finding| finding.complete(|command| connect.complete(command)));
-    (facts, Report { findings, not_checked })
+    let mut report = Report::of(&facts, not_checked);
+    report.findings.iter_mut().for_each(|finding| finding.complete(|command| connect.complete(command)));
+    (facts, report)
 }
 
 pub(super) async fn run(args: DoctorArgs) -> anyhow::Result<ExitCode> {
     let (facts, report) = match &args.file {
         Some(file) => {
             let facts = file::read(file).await?;
-            let findings = checks::run(&facts);
             let not_checked = facts.certificates.iter().flat_map(|of_file| of_file.not_checked.clone()).collect();
-            (facts, Report { findings, not_checked })
+            let report = Report::of(&facts, not_checked);
+            (facts, report)
         }
         None => {
             let timeouts = [("socket.connection.setup.timeout.ms", SETUP_TIMEOUT_MS)];
@@ -98,11 +98,26 @@ fn print(facts: &Facts, report: &Report) -> io::Result<()> {
     for finding in &report.findings {
         write!(out, "{}", text(finding, colours))?;
     }
+    if !report.certificates.is_empty() {
+        writeln!(out, "{}", certificates(&report.certificates).render(colours))?;
+    }
     for question in &report.not_checked {
         writeln!(out, "not checked: {question}")?;
     }
     writeln!(out, "{}", summary(facts, &report.findings, &report.not_checked))?;
     out.flush()
+}
+
+fn certificates(served: &[NodeCertificate]) -> Table {
+    /// The first eight bytes tell certificates apart. JSON and YAML have all.
+    const FINGERPRINT_CHARS: usize = 23;
+    let columns = ["NODE", "LISTENER", "SUBJECT", "ISSUER", "EXPIRES", "SHA-256 BEGINS WITH"];
+    let mut table = Table::new(&columns).titled("certificates that the listeners serve");
+    for NodeCertificate { node, certificate: c } in served {
+        let cells = [node, &c.listener, &c.subject, &c.issuer, &c.expires].map(Clone::clone);
+        table.row(cells.into_iter().chain([c.sha256.chars().take(FINGERPRINT_CHARS).collect()]));
+    }
+    table
 }
 
 /// A finding as a paragraph.

@@ -19,7 +19,7 @@ pub(crate) enum GroupCommand {
     List(list::ListArgs),
     /// Show group members, offsets and lag
     Describe(describe::DescribeArgs),
-    /// Explain a group's assignments, lag and last rebalance
+    /// Explain a group's assignments, lag and recent rebalances
     Explain(explain::ExplainArgs),
     /// Delete empty groups and their offsets
     Delete(delete::DeleteArgs),

@@ -22,9 +22,9 @@ use ottla_env::{fs, random, time};
 use ottla_metadata::config::{BrokerConfig, Settings};
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::properties::{AUTO_JOIN, NewNode, is_loopback};
+pub(super) use self::properties::{NewNode, is_loopback};
 pub(super) use self::services::{client_address, split_listener};
-pub(super) use self::template::{Template, describe_controller};
+pub(super) use self::template::Template;
 use super::connect::key_value;
 use crate::{formatting, free_ports};
 

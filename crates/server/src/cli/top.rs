@@ -86,6 +86,7 @@ fn tables(report: &Report) -> Vec<Table> {
         View::Topics | View::Nodes => true,
         View::Groups => !report.groups.is_empty(),
         View::Partitions => !report.partitions.is_empty(),
+        View::Clients => !report.clients.is_empty(),
     };
     let lost = report.lost_majority.iter().map(|lost| Table::new(&[]).titled(lost.message.clone()));
     let missing = report.groups_may_be_missing.then(|| Table::new(&[]).titled(MISSING_GROUPS));

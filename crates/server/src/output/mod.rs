@@ -20,7 +20,7 @@ use rustix::{process, termios};
 use serde::Serialize;
 
 pub(crate) use ottla_admin::units::{bytes_of, visible};
-pub(crate) use table::Table;
+pub(crate) use table::{Table, one_line};
 pub(crate) use waiting::{SILENCE, Waiting, announced, waiting};
 
 /// Output format.

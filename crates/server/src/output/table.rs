@@ -10,6 +10,13 @@ pub(crate) struct Table {
     rows: Vec<Vec<String>>,
 }
 
+/// A client's text on one line and from left to right, so that it cannot look like another row or column.
+pub(crate) fn one_line(text: &str) -> String {
+    let changes_direction = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let text = visible(text).replace('\n', "␊").replace('\t', "␉").replace(changes_direction, "\u{fffd}");
+    if text.is_empty() { "-".to_owned() } else { text }
+}
+
 impl Table {
     /// An empty table with these columns.
     pub(crate) fn new(head: &[&'static str]) -> Self {

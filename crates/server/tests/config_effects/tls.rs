@@ -268,6 +268,8 @@ fn an_expiring_certificate_is_reported_by_the_log_and_by_doctor() {
             let live =
                 ottla(["doctor", "--bootstrap-server", &address, "-X", "security.protocol=SSL", "-X", trusting]).stdout;
             assert_eq!(found(&live), [true, !http.is_empty()], "{live}");
+            let is_served = |line: &str| line.starts_with("broker 1  CLIENTS") && line.contains("CN=soon");
+            assert!(live.lines().any(is_served), "{live}");
             assert_eq!(live.contains("not checked: certificates"), http.is_empty(), "{live}");
         });
     }

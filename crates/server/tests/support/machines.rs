@@ -83,6 +83,7 @@ impl Machines {
 
     /// Runs a shell block. Every command must succeed.
     pub(crate) async fn run(&mut self, block: &str) {
+        let mut removal = None;
         for line in block.lines() {
             let (line, on) = line.split_once("# on ").unwrap_or((line, "a"));
             let (line, machine) = (line.trim_start_matches("runuser -u ottla -- "), on.chars().next().unwrap());
@@ -98,12 +99,19 @@ impl Machines {
                     assert_eq!(file, self.path(machine, "server.properties"));
                     self.start(machine).await;
                 }
+                ["ottla", "cluster", "remove", ..] => {
+                    let words = Vec::from_iter(local.split_whitespace().skip(1));
+                    removal.insert(Running::start(&words)).says("stop it now").await;
+                }
                 ["ottla", "security", "invite", dir] => self.invitation = Some(Invitation::of(dir)),
                 _ => {
                     let ran = self.command(machine, line);
                     assert_eq!(ran.code, Some(0), "{line}\n{}{}", ran.stdout, ran.stderr);
                 }
             }
+        }
+        if let Some(mut removal) = removal {
+            assert_eq!(removal.code().await, Some(0), "{}", removal.told());
         }
     }
 

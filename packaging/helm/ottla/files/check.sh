@@ -14,18 +14,17 @@ if ((REPLICAS == 1)) && [[ $INSTALLED_FIXED_VALUES != *replicas=1 ]]; then refus
 if ((status)); then exit $status; fi
 
 brokers > /tmp/brokers
-while read -r id state replicas behind; do
+while read -r id _ replicas; do
     if ((id >= REPLICAS && replicas > 0)); then
-        refuse "broker $id still has $replicas replicas: cordon it and run \`ottla cluster drain $id --execute\` before you scale down"
-    fi
-    # An update restarts the highest ordinal first, even if other Pods are not ready. So only that node may be down,
-    # as it is after a failed update.
-    if [[ $POD_CHECKSUM != "$INSTALLED_POD_CHECKSUM" ]] && ((id < REPLICAS - 1)); then
-        if [[ $state == fenced ]] || ((behind > 0)); then
-            refuse "broker $id is down or out of sync, and this upgrade would restart other brokers"
-        fi
+        refuse "broker $id still has $replicas replicas: run \`ottla cluster drain $id --execute\` before you scale down"
     fi
 done < /tmp/brokers
+
+# An update restarts the highest ordinal first, even if other Pods are not ready. So only that node may be down, as it
+# is after a failed update.
+if [[ $POD_CHECKSUM != "$INSTALLED_POD_CHECKSUM" ]] && ! can_roll $((REPLICAS - 1)); then
+    refuse "a node is down or out of sync, and this upgrade would restart others"
+fi
 
 # Without a quorum, brokers report outdated states.
 admin kafka-metadata-quorum describe --status > /dev/null || refuse "the controller quorum has no leader"

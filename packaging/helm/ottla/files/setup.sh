@@ -10,7 +10,7 @@ allow() { retry admin acl add "$@"; }
 # A removed broker that is still registered can be assigned new replicas, and blocks feature upgrades.
 unregister_removed_brokers() {
     brokers > /tmp/brokers || return
-    while read -r id state replicas _; do
+    while read -r id state replicas; do
         if ((id < REPLICAS)); then continue; fi
         if [[ $state != fenced ]] || ((replicas > 0)); then
             echo "cannot unregister broker $id yet: it is $state and has $replicas replicas" >&2

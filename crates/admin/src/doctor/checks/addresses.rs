@@ -48,7 +48,7 @@ fn of_broker(facts: &Facts, b: &Broker) -> Option<Finding> {
             format!("nc -vz -w 3 {} {}", b.host, b.port),
         ),
         Reach::Failed(cause) => serious(format!("{address} is advertised, but the connection fails: {cause}"))
-            .remedy("on the broker, check the log", "journalctl -u ottla -n 50"),
+            .remedy("on the broker, check the log", super::NODE_LOG),
         Reach::OtherBroker(cause) => {
             serious(format!("{address} is advertised, but belongs to a different broker: {cause}"))
                 .remedy("correct DNS or the proxy, or else restart with", advertise("ADDRESS_OF_THIS_BROKER_ALONE"))
@@ -60,7 +60,7 @@ fn of_broker(facts: &Facts, b: &Broker) -> Option<Finding> {
 fn fenced(facts: &Facts, id: i32) -> Finding {
     let seen = "it is fenced: it is not running or cannot reach the active controller, or a disk hangs";
     let has_replicas = facts.topics.iter().flat_map(|topic| &topic.partitions).any(|p| p.replicas.contains(&id));
-    let unregister = format!("ottla kafka-cluster unregister --id {id}");
+    let unregister = format!("ottla cluster remove {id} --execute");
     if !has_replicas {
         return Finding::warning("fenced-broker", [broker(id)], seen)
             .because(
@@ -70,10 +70,7 @@ fn fenced(facts: &Facts, id: i32) -> Finding {
     }
     Finding::serious("fenced-broker", [broker(id)], seen)
         .because("Its replicas are unavailable: one more failure may take partitions offline.")
-        .remedy(
-            "start it, or move its replicas and unregister it if it was permanently removed",
-            format!("ottla cluster drain {id} --execute && {unregister}"),
-        )
+        .remedy("start it, or move its replicas and unregister it if it was permanently removed", unregister)
 }
 
 /// Brokers behind one address, as of a load balancer.

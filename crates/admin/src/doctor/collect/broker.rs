@@ -120,8 +120,7 @@ pub(super) async fn look(admin: Admin, found: DescribedBroker, is_local: bool) -
         seen.flags.extend(metrics.lines().filter_map(flag));
         seen.skip_unreported_damage(&metrics);
         seen.mark_stalled_disks(&metrics);
-        seen.certificates =
-            certificates::of_broker(facts::broker(id), seen.node.as_ref(), &metrics, &address, config).await;
+        seen.certificates = certificates::of_broker(&admin, id, seen.node.as_ref(), &metrics, &address).await;
     }
     seen
 }

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ottla_client::ClientConfig;
 use ottla_client::connection::Address;
+use ottla_client::{Admin, ClientConfig};
 use ottla_env::net::{self, TcpStream};
 use ottla_env::time;
 use ottla_metadata::config::Settings;
 use ottla_security::Transport;
 use ottla_security::ssl::SslConfig;
-use ottla_security::ssl::expiry::{self, Expiry};
+use ottla_security::ssl::expiry;
+use ottla_security::ssl::served::ServedCertificate;
 
-use super::super::facts::{Certificates, Node};
+use super::super::facts::{self, Certificates, Node};
 
 const STORES: [&str; 4] =
     ["ssl.keystore.location", "ssl.keystore.key", "ssl.truststore.location", "ssl.truststore.certificates"];
@@ -35,20 +36,27 @@ pub fn of_file(file: &str, settings: &Settings) -> Certificates {
     found
 }
 
-/// Reads the metrics of a broker. Without them, as with Apache Kafka, only the chain in a handshake is visible.
+/// Asks a broker, and reads its metrics. Without them, as with Apache Kafka, only the chain in a handshake is visible.
 pub(super) async fn of_broker(
-    name: String,
+    admin: &Admin,
+    id: i32,
     node: Option<&Node>,
     metrics: &str,
     address: &Address,
-    config: &ClientConfig,
 ) -> Certificates {
-    let mut expiries: BTreeSet<_> = expiry::read_metric(metrics).collect();
+    let (name, mut expiries) = (facts::broker(id), expiry::read_metric(metrics).collect::<BTreeSet<_>>());
+    let reported = admin.served_certificates(id).await.ok().flatten();
+    let mut served: Vec<_> = reported.iter().flatten().filter_map(|text| serde_json::from_str(text).ok()).collect();
     let mut not_checked = Vec::new();
     if expiries.is_empty() {
-        expiries.extend(
-            time::timeout(HANDSHAKE_TIMEOUT, presented(address, config)).await.ok().flatten().unwrap_or_default(),
-        );
+        let connection = time::timeout(HANDSHAKE_TIMEOUT, handshake(address, admin.cluster().config())).await;
+        if let Ok(Some(transport)) = &connection
+            && let Transport::Ssl(ssl) = transport
+        {
+            expiries.extend(ssl.peer_expiries());
+            let presented = transport.peer_certificate().filter(|_| reported.is_none());
+            served.extend(presented.and_then(|encoded| ServedCertificate::parse(&address.to_string(), &encoded)));
+        }
         let has_store = |node: &Node| {
             node.config.0.keys().any(|key| key.ends_with("ssl.keystore.location") && node.config.get(key).is_some())
         };
@@ -59,16 +67,16 @@ pub(super) async fn of_broker(
             ));
         }
     }
-    Certificates { node: name, now_ms: time::wall_clock_ms(), expiries, not_checked }
+    Certificates { node: name, now_ms: time::wall_clock_ms(), expiries, served, not_checked }
 }
 
-async fn presented(address: &Address, config: &ClientConfig) -> Option<Vec<Expiry>> {
+async fn handshake(address: &Address, config: &ClientConfig) -> Option<Transport> {
     let tls = config.security.resolve().ok()??.tls()?;
     for candidate in net::resolve(&address.host, address.port).await.ok()? {
         if let Ok(stream) = TcpStream::connect(candidate).await
-            && let Ok(Transport::Ssl(ssl)) = Transport::connect(stream, tls.clone(), &address.host).await
+            && let Ok(transport) = Transport::connect(stream, tls.clone(), &address.host).await
         {
-            return Some(ssl.peer_expiries());
+            return Some(transport);
         }
     }
     None

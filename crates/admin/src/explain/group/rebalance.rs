@@ -1,6 +1,6 @@
-//! The last rebalance of a group, which only its coordinator knows.
+//! The recent rebalances of a group, which only its coordinator knows.
 //!
-//! DescribeGroups carries it in a field of ours, so the command needs no other address, login or permission.
+//! DescribeGroups carries them in a field of ours, so the command needs no other address, login or permission.
 
 use ottla_client::admin::DescribedGroup;
 use ottla_client::cluster::{Broker, Lane};
@@ -16,31 +16,36 @@ const VERSION_MIN: i16 = 5;
 #[derive(Debug, Clone, Serialize)]
 pub struct Rebalance {
     /// Milliseconds since the Unix epoch.
-    pub(super) started_ms: i64,
+    pub started_ms: i64,
     /// Absent while the group rebalances.
-    pub(super) duration_ms: Option<i64>,
-    pub(super) reason: String,
+    pub duration_ms: Option<i64>,
+    pub reason: String,
 }
 
-/// What is known of the last rebalance.
+/// What is known of the rebalances.
 #[derive(Debug, Clone)]
 pub(super) struct Known {
     /// Node id.
     pub(super) coordinator: i32,
-    /// The last rebalance, or why it is not known.
-    pub(super) last: Result<Option<Rebalance>, String>,
+    /// The oldest first, or why they are not known.
+    pub(super) rebalances: Result<Vec<Rebalance>, String>,
+}
+
+/// The recent rebalances of a group, the oldest first; `None` if its coordinator does not report them.
+pub async fn rebalances(admin: &Admin, group: &DescribedGroup) -> Option<Vec<Rebalance>> {
+    find(admin, group).await.ok()?.rebalances.ok()
 }
 
 pub(super) async fn find(admin: &Admin, group: &DescribedGroup) -> Result<Known, Error> {
     let broker = admin.group_coordinator(&group.id).await?;
-    let last = match group.is_share() {
-        true => Ok(None),
+    let rebalances = match group.is_share() {
+        true => Ok(Vec::new()),
         false => ask(admin, &broker, &group.id).await.unwrap_or_else(|error| Err(error.to_string())),
     };
-    Ok(Known { coordinator: broker.id, last })
+    Ok(Known { coordinator: broker.id, rebalances })
 }
 
-async fn ask(admin: &Admin, broker: &Broker, group: &str) -> Result<Result<Option<Rebalance>, String>, Error> {
+async fn ask(admin: &Admin, broker: &Broker, group: &str) -> Result<Result<Vec<Rebalance>, String>, Error> {
     let connection = admin.cluster().broker(Lane::General, broker.id).await?;
     let mut request = DescribeGroupsRequest { groups: vec![group], ..Default::default() };
     if connection.version::<DescribeGroupsRequest<'_>>()? >= VERSION_MIN {
@@ -49,13 +54,13 @@ async fn ask(admin: &Admin, broker: &Broker, group: &str) -> Result<Result<Optio
     let response = connection.send(&request).await?;
     let decoded = response.decode()?;
     let described = decoded.groups.first();
-    let field = described.and_then(|group| group.unknown_tagged_fields.get(rebalance_field::TAG));
+    let field =
+        described.and_then(|group| rebalance_field::decode(group.unknown_tagged_fields.get(rebalance_field::TAG)?));
     Ok(match (field, described.and_then(|group| ErrorCode::from_code(group.error_code))) {
-        (Some(field), _) => Ok(rebalance_field::decode(field).map(|last| Rebalance {
-            started_ms: last.started_ms,
-            duration_ms: last.duration_ms,
-            reason: last.reason,
-        })),
+        (Some(all), _) => Ok(all
+            .into_iter()
+            .map(|one| Rebalance { started_ms: one.started_ms, duration_ms: one.duration_ms, reason: one.reason })
+            .collect()),
         // A group that is not a classic one is not found.
         (None, Some(error)) if error != ErrorCode::None && error != ErrorCode::GroupIdNotFound => {
             Err(error.to_string())

@@ -192,12 +192,46 @@ fn one_slow_partition_decides_the_verdict_beside_busy_ones() {
         model.run_partitions(300, 12, load(1));
         let statuses = model.run_partitions(600, 12, load(1));
         assert_all(&statuses, Verdict::FallingBehind);
-        assert!(statuses[0].summary().ends_with(" of 10 records/s in 1 partition"), "{:?}", statuses[0]);
+        assert!(statuses[0].summary().ends_with(" of 10 records/s in t-0"), "{:?}", statuses[0]);
         model.run_partitions(200, 12, load(20));
         assert_all(&model.run_partitions(300, 12, load(20)), Verdict::CatchingUp);
         model.run_partitions(400, 12, load(20));
         assert_all(&model.run_partitions(300, 12, load(20)), Verdict::UpToDate);
     }
+}
+
+#[test]
+fn a_stuck_partition_is_named_from_the_first_sample_of_a_new_coordinator() {
+    for mut model in models() {
+        let load = |_, index| (10, if index == 4 { 0 } else { 100 });
+        model.run_partitions(140, 6, load);
+        model.trackers = Trackers::default();
+        let early = model.run_partitions(160, 6, load);
+        assert!(early.iter().all(|status| status.verdict >= Verdict::Behind), "{early:#?}");
+        let statuses = model.run_partitions(300, 6, load);
+        assert_all(&statuses, Verdict::Stalled);
+        assert!(statuses[0].summary().starts_with("stalled: no commit in t-4 for at least"), "{:?}", statuses[0]);
+    }
+}
+
+#[test]
+fn a_slow_consumer_that_reads_one_partition_at_a_time_is_not_stalled() {
+    for (count, turn) in [(2, 100), (3, 50), (3, 167), (6, 400)] {
+        for mut model in models() {
+            let load = |now: usize, index| (5, if now / turn % count == index { 3 } else { 0 });
+            model.run_partitions(240, count, load);
+            assert_all(&model.run_partitions(1_800, count, load), Verdict::FallingBehind);
+            model.run_partitions(1_300, count, |_, _| (5, 0));
+            assert_all(&model.run_partitions(60, count, |_, _| (5, 0)), Verdict::Stalled);
+        }
+    }
+}
+
+#[test]
+fn a_slow_consumer_with_large_polls_is_not_stalled_after_its_first_commit() {
+    let mut model = Model::new(167, 0);
+    model.run(170, 10, 3);
+    assert_all(&model.run(1_800, 10, 3), Verdict::FallingBehind);
 }
 
 #[test]

@@ -46,6 +46,15 @@ impl Coverage {
         self.uncommitted.iter().map(|(_, partition)| partition)
     }
 
+    /// Forgets the partitions without a commit whose records have all been deleted.
+    pub(super) fn omit_emptied(
+        &mut self,
+        starts: &BTreeMap<TopicPartition, i64>,
+        ends: &BTreeMap<TopicPartition, i64>,
+    ) {
+        self.uncommitted.retain(|(_, tp)| starts.get(tp).zip(ends.get(tp)).is_none_or(|(start, end)| start < end));
+    }
+
     pub(super) fn partial_groups(
         &self,
         groups: &[GroupLag],

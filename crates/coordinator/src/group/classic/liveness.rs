@@ -55,7 +55,7 @@ impl ClassicGroup {
             .map(|(m, _)| m.group_instance_id.as_deref().filter(|_| m.member_id.is_empty()).unwrap_or(&m.member_id))
             .collect();
         if !gone.is_empty() {
-            self.after_departure(&format!("member {} left", gone.join(", ")), cx);
+            self.after_departure(&format!("member {} {}", gone.join(", "), request.departure()), cx);
         }
         LeaveResponse { error: ErrorCode::None, members }
     }

@@ -123,7 +123,7 @@ impl GroupShard {
             members.push((member.clone(), code));
         }
         if !leaving.is_empty() {
-            self.remove_consumer_members(&request.group_id, &leaving, "left", &image, cx);
+            self.remove_consumer_members(&request.group_id, &leaving, &request.departure(), &image, cx);
         }
         LeaveResponse { error: ErrorCode::None, members }
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use ottla_admin::report::{self, Cluster};
+use ottla_client::Admin;
 
 use crate::cli::connect::ConnectArgs;
 use crate::output::{OutputArgs, Table};
@@ -49,10 +50,23 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     if let Some(warning) = warning {
         crate::output::note(&warning);
     }
-    if cluster.lost_majority.is_some() {
+    if !cluster.quorum.is_empty() {
+        note_moves(&admin).await;
+    } else if cluster.lost_majority.is_some() {
         crate::output::note("if most voters have permanently lost their disks, use `ottla storage recover`");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Mentions the reassignments and the cordons, which are no faults.
+async fn note_moves(admin: &Admin) {
+    if let moving @ 1.. = admin.list_partition_reassignments().await.unwrap_or_default().len() {
+        crate::output::note(&format!("moving {}; see `ottla cluster moves`", super::count(moving, "partition")));
+    }
+    let brokers = admin.describe_cluster().await.map(|cluster| cluster.brokers).unwrap_or_default();
+    for id in ottla_balance::reassign::cordoned(admin, &brokers).await {
+        crate::output::note(&format!("broker {id} is cordoned, and gets no new replicas"));
+    }
 }
 
 fn tables(cluster: &Cluster) -> Vec<Table> {

@@ -5,22 +5,23 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use ottla_balance::layout::{BrokerChange, Layout, sizes};
+use ottla_admin::removal::Options;
+use ottla_balance::layout::{BrokerChange, Layout};
 use ottla_balance::reassign;
 use ottla_client::Admin;
-use ottla_env::time;
+use ottla_env::time::{self, Instant};
 use ottla_tools::placement::Move;
 use ottla_tools::throttle;
 use serde::Serialize;
 
-use super::{ONLY_A_PLAN, count, ids};
+use super::{ONLY_A_PLAN, count, ids, progress};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::preview::confirm_unchanged;
 use crate::cli::units;
 use crate::output::{self, OutputArgs, Table, bytes_of};
 
-/// Pause between two looks at the progress.
-const POLL: Duration = Duration::from_secs(1);
+/// Longest delay of a broker's metadata after a change.
+pub(super) const METADATA_DELAY: Duration = Duration::from_secs(2);
 
 /// Flags of commands that move replicas.
 #[derive(Debug, Args)]
@@ -43,6 +44,14 @@ pub(crate) struct MoveArgs {
 impl MoveArgs {
     pub(super) fn is_executed(&self) -> bool {
         self.execute
+    }
+
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.yes
+    }
+
+    pub(super) fn options(&self) -> Options {
+        Options { throttle: self.throttle, allows_config_mismatch: self.allow_config_mismatch }
     }
 
     /// Asks at a terminal, unless the plan is only shown. Fails if the replicas have changed in the meantime.
@@ -93,7 +102,7 @@ async fn assignments(admin: &Admin, topics: &[String]) -> anyhow::Result<BTreeSe
 }
 
 #[derive(Serialize)]
-struct Plan {
+pub(super) struct Plan {
     moves: Vec<Planned>,
     /// Size of the replicas to copy.
     bytes: u64,
@@ -110,6 +119,24 @@ struct Planned {
     bytes: u64,
 }
 
+impl Plan {
+    pub(super) fn of(moves: &[Move], layout: &Layout, executed: bool) -> Self {
+        let shown = moves.iter().map(|planned| Planned {
+            partition: planned.partition.to_string(),
+            from: planned.from.clone(),
+            to: planned.to.clone(),
+            bytes: layout.bytes_to_copy(planned),
+        });
+        let shown: Vec<Planned> = shown.collect();
+        let bytes = shown.iter().map(|planned| planned.bytes).sum();
+        Self { moves: shown, bytes, brokers: layout.changes(moves), executed }
+    }
+
+    pub(super) fn tables(&self) -> Vec<Table> {
+        if self.moves.is_empty() { Vec::new() } else { vec![table(self), brokers_table(&self.brokers)] }
+    }
+}
+
 /// Prints the plan and, with `--execute`, carries it out.
 pub(super) async fn run(
     admin: &Admin,
@@ -123,25 +150,17 @@ pub(super) async fn run(
     if !args.allow_config_mismatch {
         reassign::check_configs(admin, &moves).await?;
     }
-    let shown = moves.iter().map(|planned| Planned {
-        partition: planned.partition.to_string(),
-        from: planned.from.clone(),
-        to: planned.to.clone(),
-        bytes: layout.bytes_to_copy(planned),
-    });
-    let shown: Vec<Planned> = shown.collect();
-    let bytes = shown.iter().map(|planned| planned.bytes).sum();
-    let plan = Plan { moves: shown, bytes, brokers: layout.changes(&moves), executed: args.execute };
+    let plan = Plan::of(&moves, layout, args.execute);
     if plan.moves.is_empty() {
         if args.execute {
             // An earlier command may have ended before its moves.
             let throttled = set_throttle(admin, &unchanged, args).await?;
-            finish(admin, unchanged, 0, throttled).await?;
+            finish(admin, unchanged, throttled).await?;
         }
         output.done(&plan, "all replicas are already in place or being moved")?;
         return Ok(ExitCode::SUCCESS);
     }
-    output.show(&plan, || vec![table(&plan), brokers_table(&plan.brokers)])?;
+    output.show(&plan, || plan.tables())?;
     if !args.execute {
         output::note(ONLY_A_PLAN);
         return Ok(ExitCode::SUCCESS);
@@ -149,11 +168,32 @@ pub(super) async fn run(
     let throttled = set_throttle(admin, &moves, args).await?;
     let refused = reassign::start(admin, &moves).await?;
     refused.iter().for_each(|error| output::note(&error.to_string()));
-    output::note("replication continues even if this command exits");
-    let moved = moves.len() - refused.len();
-    finish(admin, moves.into_iter().chain(unchanged).collect(), bytes, throttled).await?;
+    output::note("replication continues even if this command exits; see `ottla cluster moves`");
+    finish(admin, moves.iter().cloned().chain(unchanged).collect(), throttled).await?;
+    let moved = arrived(admin, &moves).await?;
     output::note(&format!("moved {}", count(moved, "partition")));
-    Ok(if refused.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(crate::exit::FAILURE) })
+    if moved + refused.len() < moves.len() {
+        let others = count(moves.len() - moved - refused.len(), "move");
+        output::note(&format!("{others} did not complete: canceled, replaced, or the topic was deleted"));
+    }
+    Ok(if moved == moves.len() { ExitCode::SUCCESS } else { ExitCode::from(crate::exit::FAILURE) })
+}
+
+/// The number of partitions that have their new replicas, once no reassignment is in progress for them.
+async fn arrived(admin: &Admin, moves: &[Move]) -> anyhow::Result<usize> {
+    let due = Instant::now() + METADATA_DELAY;
+    loop {
+        let topics = admin.list_topics().await?;
+        let topics: BTreeMap<_, _> = topics.iter().map(|topic| (&topic.name, topic)).collect();
+        let has_arrived = |Move { partition: name, to, .. }: &&Move| {
+            topics.get(&name.topic).and_then(|topic| topic.partition(name.partition)).is_some_and(|p| p.replicas == *to)
+        };
+        let arrived = moves.iter().filter(has_arrived).count();
+        if arrived == moves.len() || Instant::now() >= due {
+            return Ok(arrived);
+        }
+        time::sleep(METADATA_DELAY / 20).await;
+    }
 }
 
 /// Throttles the moves if the flag is there. Returns the topics with throttled replicas, from this command or an
@@ -166,18 +206,12 @@ async fn set_throttle(admin: &Admin, moves: &[Move], args: &MoveArgs) -> anyhow:
 }
 
 /// Waits until these partitions are copied, and removes the throttle. It stays while replicas of others are copied.
-async fn finish(
-    admin: &Admin,
-    moves: Vec<Move>,
-    bytes: u64,
-    throttled: Option<BTreeSet<String>>,
-) -> anyhow::Result<()> {
-    wait(admin, &moves, bytes).await?;
+async fn finish(admin: &Admin, moves: Vec<Move>, throttled: Option<BTreeSet<String>>) -> anyhow::Result<()> {
+    let partitions = BTreeSet::from_iter(moves.into_iter().map(|planned| planned.partition));
+    progress::wait(admin, |partition| partitions.contains(partition)).await?;
     let Some(topics) = throttled else { return Ok(()) };
     if !reassign::remove_throttle(admin, &topics).await? {
-        output::note(
-            "the throttle remains because other replicas are still being copied; rerun this command later to remove it",
-        );
+        output::note(progress::THROTTLE_REMAINS);
     }
     Ok(())
 }
@@ -199,33 +233,4 @@ fn brokers_table(brokers: &[BrokerChange]) -> Table {
         table.row(replicas.iter().map(usize::to_string).chain(bytes.map(bytes_of)));
     }
     table
-}
-
-/// Waits until no partition of the plan is reassigned any more.
-async fn wait(admin: &Admin, moves: &[Move], bytes: u64) -> anyhow::Result<()> {
-    let bar = output::byte_bar(bytes);
-    let to: BTreeSet<i32> = moves.iter().flat_map(Move::added).collect();
-    let mut last_left = None;
-    loop {
-        let under_way = admin.list_partition_reassignments().await?;
-        let left = moves.iter().filter(|planned| under_way.contains_key(&planned.partition)).count();
-        if left == 0 {
-            bar.finish_and_clear();
-            return Ok(());
-        }
-        let message = format!("{} left", count(left, "partition"));
-        if bar.is_hidden() && last_left.replace(left) != Some(left) {
-            output::note(&message);
-        }
-        if !bar.is_hidden() {
-            let copies = sizes(admin, to.clone()).await;
-            let copied = |planned: &Move| {
-                let size = |id| copies.get(&id).and_then(|of: &BTreeMap<_, _>| of.get(&planned.partition));
-                planned.added().filter_map(size).sum::<u64>()
-            };
-            bar.set_position(moves.iter().map(copied).sum::<u64>().min(bytes));
-            bar.set_message(message);
-        }
-        time::sleep(POLL).await;
-    }
 }

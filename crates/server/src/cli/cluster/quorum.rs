@@ -2,20 +2,17 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use ottla_admin::voters::{self, AUTO_JOIN};
 use ottla_client::Admin;
-use ottla_client::admin::{ConfigResource, QuorumDescription, QuorumReplica};
+use ottla_client::admin::QuorumDescription;
 use ottla_client::connection::Address;
 use serde::Serialize;
 
 use super::{ONLY_A_PLAN, count, ids};
 use crate::cli::connect::ConnectArgs;
-use crate::cli::new_node::{AUTO_JOIN, describe_controller};
 use crate::output::{self, OutputArgs};
-
-/// Time without a fetch after which a voter counts as stopped.
-const STOPPED_MS: i64 = 5_000;
 
 /// A change of the voters.
 #[derive(Debug, Subcommand)]
@@ -90,12 +87,7 @@ impl ChangeArgs {
 
 async fn describe(admin: &Admin) -> anyhow::Result<QuorumDescription> {
     let quorum = admin.describe_quorum().await?;
-    if quorum.voters.iter().any(|voter| voter.directory_id.is_zero()) {
-        bail!(
-            "the voters are fixed by controller.quorum.voters; upgrade kraft.version to 1 first \
-             (ottla kafka-features --bootstrap-server HOST:PORT upgrade --feature kraft.version=1)"
-        );
-    }
+    voters::check_dynamic(&quorum)?;
     Ok(quorum)
 }
 
@@ -143,52 +135,18 @@ async fn remove(args: RemoveArgs) -> anyhow::Result<()> {
     let quorum = describe(&admin).await?;
     let voter = quorum.voters.iter().find(|voter| voter.id == node);
     let voter = voter.with_context(|| format!("node {node} is not a voter"))?;
-    check_removal(&admin, &quorum, voter).await?;
+    let departure = voters::departure(&admin, &admin.describe_cluster().await?.brokers, &quorum, voter).await?;
+    match departure.rejoins {
+        Some(true) => return Err(departure.refusal(node).into()),
+        Some(false) => {}
+        None => output::note(&format!(
+            "if node {node} is still running with {AUTO_JOIN}=true, it will become a voter again"
+        )),
+    }
     let others = quorum.voters.iter().map(|voter| voter.id).filter(|id| *id != node).collect();
     if change.show(&quorum, others)? {
         admin.remove_voter(node, voter.directory_id).await?;
         output::note(&format!("node {node} is no longer a voter"));
     }
     Ok(())
-}
-
-/// Refuses a removal that would leave no running majority, or that the voter would undo by joining again.
-async fn check_removal(admin: &Admin, quorum: &QuorumDescription, removed: &QuorumReplica) -> anyhow::Result<()> {
-    let (node, brokers) = (removed.id, admin.describe_cluster().await?.brokers);
-    let broker = |id: i32| brokers.iter().find(|broker| broker.id == id);
-    let now_ms = quorum.voters.iter().map(|voter| voter.last_fetch_ms).max().unwrap_or_default();
-    let runs = |voter: &QuorumReplica| {
-        now_ms - voter.last_fetch_ms < STOPPED_MS && broker(voter.id).is_none_or(|broker| !broker.is_fenced)
-    };
-    let stopped: Vec<i32> = quorum.voters.iter().filter(|v| v.id != node && !runs(v)).map(|voter| voter.id).collect();
-    ensure!(
-        stopped.is_empty() || stopped.len() * 2 < quorum.voters.len() - 1,
-        "removing node {node} would leave no running majority of voters: first start or remove node {}",
-        ids(&stopped)
-    );
-    if !runs(removed) {
-        return Ok(());
-    }
-    let remedy = match (stopped.len() + 1) * 2 < quorum.voters.len() {
-        true => "stop it first",
-        false => "restart it without this property first; the quorum has no majority while it is stopped",
-    };
-    match joins_automatically(admin, node, broker(node).is_some()).await {
-        Ok(joins) => {
-            ensure!(!joins, "node {node} is running with {AUTO_JOIN}=true and would become a voter again: {remedy}")
-        }
-        Err(_) => output::note(&format!(
-            "if node {node} is still running with {AUTO_JOIN}=true, it will become a voter again"
-        )),
-    }
-    Ok(())
-}
-
-async fn joins_automatically(admin: &Admin, node: i32, is_broker: bool) -> anyhow::Result<bool> {
-    let is_enabled = |name: &str, value: Option<&str>| name == AUTO_JOIN && value == Some("true");
-    if is_broker {
-        let entries = admin.describe_configs(&ConfigResource::Broker(Some(node))).await?;
-        return Ok(entries.iter().any(|entry| is_enabled(&entry.name, entry.value.as_deref())));
-    }
-    Ok(describe_controller(admin, node).await?.iter().any(|found| is_enabled(&found.name, found.value.as_deref())))
 }

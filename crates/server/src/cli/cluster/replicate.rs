@@ -41,7 +41,7 @@ pub(crate) struct ReplicateArgs {
     /// Also lower values that exceed the target, before shrinking a cluster
     #[arg(long)]
     lower: bool,
-    /// Brokers to place the replicas of changed partitions on [default: all active brokers]
+    /// Brokers to place the replicas of changed partitions on [default: all active brokers that are not cordoned]
     #[arg(long, value_delimiter = ',', value_name = "ID,…")]
     brokers: Vec<i32>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub(super) async fn run(args: ReplicateArgs) -> anyhow::Result<ExitCode> {
     let goal = Goal { factor, min_isr, may_lower: args.lower };
     let admin = args.connect.admin().await?;
     let brokers = admin.describe_cluster().await?.brokers;
-    let targets = reassign::targets(&brokers, &args.brokers)?;
+    let targets = reassign::targets(&admin, &brokers, &args.brokers).await?;
     ensure!(factor <= targets.len(), "{factor} replicas require {factor} active brokers, not {}", targets.len());
     let active: Vec<i32> = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id).collect();
     let layout = Layout::of(&admin, active.iter().copied()).await?;

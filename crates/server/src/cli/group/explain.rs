@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use ottla_admin::date_time::Utc;
 use ottla_admin::explain::group::{Explained, of, owned, summary};
 
 use crate::cli::connect::ConnectArgs;
-use crate::output::{OutputArgs, Table};
+use crate::output::{OutputArgs, Table, one_line};
 
 /// Flags of `explain`.
 #[derive(Debug, Args)]
@@ -39,6 +40,12 @@ fn tables(group: &Explained) -> Vec<Table> {
         let lag = format!("{}{}", if m.is_lag_partial { "at least " } else { "" }, m.lag);
         members.row([id, m.client_id.clone(), m.host.clone(), owns, lag, age(m.lag_ms)]);
     }
-    let told = group.explanation.iter().map(|sentence| Table::new(&[]).titled(sentence.as_str()));
-    std::iter::once(members).chain(told).collect()
+    let told = group.explanation.iter().map(|sentence| Table::new(&[]).titled(one_line(sentence)));
+    let mut rebalances = Table::new(&["REBALANCE", "TOOK MS", "REASON"]);
+    for one in &group.rebalances {
+        let took = one.duration_ms.map_or_else(|| "running".to_owned(), |ms| ms.to_string());
+        rebalances.row([Utc(one.started_ms).to_string(), took, one_line(&one.reason)]);
+    }
+    let rebalances = (!group.rebalances.is_empty()).then_some(rebalances);
+    std::iter::once(members).chain(rebalances).chain(told).collect()
 }

@@ -5,7 +5,7 @@ use ottla_admin::units::{bytes_of, duration};
 use serde_json::Value;
 
 use super::{cell, rows};
-use crate::output::Table;
+use crate::output::{Table, one_line};
 
 /// The summary, a table for each list that has entries, and what the lists may lack.
 pub(super) fn tables(uses: &Value, now_ms: i64) -> Vec<Table> {
@@ -66,9 +66,6 @@ pub(super) fn tables(uses: &Value, now_ms: i64) -> Vec<Table> {
     std::iter::once(summary).chain(lists.into_iter().flatten()).collect()
 }
 
-/// A client's text on one line and from left to right, so that it cannot look like another row or column.
 fn text(value: &Value) -> String {
-    let changes_direction = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let text = cell(value).replace('\n', "␊").replace('\t', "␉").replace(changes_direction, "\u{fffd}");
-    if text.is_empty() { "-".to_owned() } else { text }
+    one_line(&cell(value))
 }

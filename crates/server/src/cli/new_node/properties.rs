@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
+use ottla_admin::voters::AUTO_JOIN;
 use ottla_metadata::config::Settings;
 use ottla_metadata::config::listeners::Address;
 use ottla_metadata::config::settings::has_reference;
@@ -18,8 +19,6 @@ use crate::serve::configuration::AUTO_FORMAT;
 
 pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
-/// Makes a controller add itself to the voters.
-pub(in crate::cli) const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 const RACK: &str = "broker.rack";
 
 /// Properties of one node for which the new node has values of its own.
@@ -71,6 +70,16 @@ fn check_known(name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Everything that the operator must correct, so that one attempt shows all of it.
+#[derive(Default)]
+struct Obstacles(Vec<String>);
+
+impl Obstacles {
+    fn add(&mut self, obstacle: impl ToString) {
+        self.0.push(obstacle.to_string());
+    }
+}
+
 /// A node that joins a cluster.
 pub(in crate::cli) struct NewNode<'a> {
     pub(in crate::cli) id: i32,
@@ -90,11 +99,17 @@ pub(in crate::cli) struct NewNode<'a> {
 impl NewNode<'_> {
     /// Returns the validated text of `server.properties`, and warnings for the operator.
     pub(in crate::cli) fn properties(&self, template: &Template) -> anyhow::Result<(String, Vec<String>)> {
-        let mut own = self.own(template)?;
-        self.check_quorum(|name| own.get(name).map(String::as_str).or_else(|| template.get(name)))?;
+        let mut obstacles = Obstacles::default();
+        let mut own = self.own(template, &mut obstacles)?;
+        self.check_quorum(|name| own.get(name).map(String::as_str).or_else(|| template.get(name)), &mut obstacles);
         let mut notes = template.notes.clone();
         self.add_services(template, &mut own, &mut notes);
-        let copied = self.copied(template, &own, &mut notes)?;
+        let copied = self.copied(template, &own, &mut notes, &mut obstacles);
+        match &obstacles.0[..] {
+            [] => {}
+            [only] => bail!("{only}"),
+            all => bail!("the node cannot be configured for {} reasons:\n- {}", all.len(), all.join("\n- ")),
+        }
         let changed = self.overrides.set.iter().filter(|(name, value)| template.get(name) != Some(value.trim()));
         for name in changed.map(|(name, _)| name).chain(&self.overrides.unset) {
             if mismatch::is_compared(name) || name == mismatch::AUTHORIZER {
@@ -108,7 +123,7 @@ impl NewNode<'_> {
         Ok((text, notes))
     }
 
-    fn own(&self, template: &Template) -> anyhow::Result<Properties> {
+    fn own(&self, template: &Template, obstacles: &mut Obstacles) -> anyhow::Result<Properties> {
         let is_host = |c: char| c.is_alphanumeric() || "-_.:[]%".contains(c);
         ensure!(!self.host.is_empty() && self.host.chars().all(is_host), "--host is not a host name or an IP address");
         let dir = self.dir.to_str().filter(|dir| !dir.contains(','));
@@ -120,7 +135,10 @@ impl NewNode<'_> {
             own.push(("log.dirs", format!("{dir}/data")));
         }
         if !is_set("listeners") || !is_set("advertised.listeners") {
-            own.extend(self.listeners(template)?);
+            match self.listeners(template) {
+                Ok(listeners) => own.extend(listeners),
+                Err(error) => obstacles.add(error),
+            }
         }
         own.extend(self.files.iter().map(|(name, file)| (*name, format!("{dir}/{file}"))));
         own.extend(self.overrides.rack.clone().map(|rack| (RACK, rack)));
@@ -129,16 +147,20 @@ impl NewNode<'_> {
         }
         own.retain(|(name, _)| !self.is_unset(name));
         for (name, value) in &self.overrides.set {
-            let has_flag = ["node.id", "broker.id", "process.roles"].contains(&name.as_str());
-            ensure!(!has_flag, "--set {name}: use --node and --controller instead");
-            if !template.values.contains_key(name) {
-                check_known(name)?;
+            if ["node.id", "broker.id", "process.roles"].contains(&name.as_str()) {
+                obstacles.add(format!("--set {name}: use --node and --controller instead"));
+            } else if !template.values.contains_key(name)
+                && let Err(error) = check_known(name)
+            {
+                obstacles.add(format!("{error:#}"));
             }
             own.push((name, value.clone()));
         }
         let own: Properties = own.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         if let Some(rack) = template.get(RACK).filter(|_| !own.contains_key(RACK) && !self.is_unset(RACK)) {
-            bail!("the cluster uses racks, such as {RACK}={rack}: specify the rack of the new node with --rack");
+            obstacles.add(format!(
+                "the cluster uses racks, such as {RACK}={rack}: specify the rack of the new node with --rack"
+            ));
         }
         Ok(own)
     }
@@ -174,27 +196,35 @@ impl NewNode<'_> {
         Ok([("listeners", list(bind)), ("advertised.listeners", list(advertised))])
     }
 
-    fn check_quorum<'v>(&self, get: impl Fn(&str) -> Option<&'v str>) -> anyhow::Result<()> {
-        let controllers = get(VOTERS).or_else(|| get(BOOTSTRAP_SERVERS));
-        let controllers = controllers.context("the cluster did not return its controllers")?;
-        ensure!(
-            is_loopback(self.host) || !controllers.split(',').map(host_of).all(is_loopback),
-            "the controllers have the address {controllers}, which {} cannot reach: on the other nodes, use a reachable \
-             host name in `listeners`, `advertised.listeners` and `{}`, and restart them",
-            self.host,
-            if get(VOTERS).is_some() { VOTERS } else { BOOTSTRAP_SERVERS }
-        );
-        ensure!(
-            !self.is_controller || get(VOTERS).is_none(),
-            "the voters are fixed by {VOTERS}; omit --controller, or upgrade kraft.version to 1 first (ottla \
-             kafka-features --bootstrap-server HOST:PORT upgrade --feature kraft.version=1)"
-        );
-        Ok(())
+    fn check_quorum<'v>(&self, get: impl Fn(&str) -> Option<&'v str>, obstacles: &mut Obstacles) {
+        let Some(controllers) = get(VOTERS).or_else(|| get(BOOTSTRAP_SERVERS)) else {
+            return obstacles.add("the cluster did not return its controllers");
+        };
+        if !is_loopback(self.host) && controllers.split(',').map(host_of).all(is_loopback) {
+            obstacles.add(format!(
+                "the controllers have the address {controllers}, which {} cannot reach: on the other nodes, use a \
+                 reachable host name in `listeners`, `advertised.listeners` and `{}`, and restart them",
+                self.host,
+                if get(VOTERS).is_some() { VOTERS } else { BOOTSTRAP_SERVERS }
+            ));
+        }
+        if self.is_controller && get(VOTERS).is_some() {
+            obstacles.add(format!(
+                "the voters are fixed by {VOTERS}; omit --controller, or upgrade kraft.version to 1 first (ottla \
+                 kafka-features --bootstrap-server HOST:PORT upgrade --feature kraft.version=1)"
+            ));
+        }
     }
 
-    fn copied(&self, template: &Template, own: &Properties, notes: &mut Vec<String>) -> anyhow::Result<Properties> {
-        if let Some(name) = self.overrides.unset.iter().find(|n| !template.values.contains_key(*n) && *n != AUTO_JOIN) {
-            bail!("--unset {name}: the existing node does not set this property");
+    fn copied(
+        &self,
+        template: &Template,
+        own: &Properties,
+        notes: &mut Vec<String>,
+        obstacles: &mut Obstacles,
+    ) -> Properties {
+        for name in self.overrides.unset.iter().filter(|n| !template.values.contains_key(*n) && *n != AUTO_JOIN) {
+            obstacles.add(format!("--unset {name}: the existing node does not set this property"));
         }
         let (mut copied, mut references) = (Properties::new(), Vec::new());
         let [mut hidden, mut keys, mut specific, mut unknown, mut files] = [const { Vec::<&str>::new() }; 5];
@@ -216,13 +246,21 @@ impl NewNode<'_> {
                 }
             }
         }
-        ensure!(keys.is_empty(), "private keys are not copied: use --set or --unset for {}", keys.join(", "));
-        ensure!(
-            hidden.is_empty(),
-            "the cluster hides the values of {}: set each with --set KEY=VALUE, or pass a broker's properties file \
-             to `ottla cluster join` with --from-file",
-            hidden.join(", ")
-        );
+        if !keys.is_empty() {
+            obstacles.add(format!("private keys are not copied: use --set or --unset for {}", keys.join(", ")));
+        }
+        let (dynamic, of_file) = hidden.into_iter().partition(|name| template.dynamic.contains(*name));
+        let for_file = match template.has_file {
+            true => "because the file of --from-file does not set them",
+            false => "or pass a broker's properties file to `ottla cluster join` with --from-file",
+        };
+        let for_dynamic = "or use --from-broker with a broker that has no dynamic value for them";
+        let hidden: [(Vec<&str>, _); 2] = [(of_file, for_file), (dynamic, for_dynamic)];
+        for (names, alternative) in hidden.into_iter().filter(|(names, _)| !names.is_empty()) {
+            let names = names.join(", ");
+            obstacles
+                .add(format!("the cluster hides the values of {names}: set each with --set KEY=VALUE, {alternative}"));
+        }
         let lists = [
             ("not copied because they are specific to one node (use --set to add them)", specific),
             ("not copied because they are unknown and their values are hidden", unknown),
@@ -231,6 +269,6 @@ impl NewNode<'_> {
         ];
         let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
         notes.extend(lists.map(|(reason, names)| format!("{reason}: {}", names.join(", "))));
-        Ok(copied)
+        copied
     }
 }

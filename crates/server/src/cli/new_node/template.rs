@@ -58,6 +58,10 @@ pub(in crate::cli) struct Template {
     pub(super) values: BTreeMap<String, Option<String>>,
     /// The properties that the running node describes as not set.
     pub(super) defaults: BTreeSet<String>,
+    /// The properties that have a dynamic value for the running node alone.
+    pub(super) dynamic: BTreeSet<String>,
+    /// Whether a properties file was added.
+    pub(super) has_file: bool,
     /// Warnings for the operator.
     pub(in crate::cli) notes: Vec<String>,
 }
@@ -104,6 +108,7 @@ impl Template {
                      set it with `ottla kafka-configs --alter --entity-type brokers --entity-name ID`"
                 ));
             }
+            self.dynamic.extend(dynamic.map(|_| name.clone()));
             match dynamic.or_else(|| set_in(ConfigSource::StaticBroker)) {
                 // The new node would resolve a reference that somebody has stored with AlterConfigs.
                 Some(place) => drop(self.values.insert(name, place.value.clone().filter(|text| !has_reference(text)))),
@@ -129,6 +134,7 @@ impl Template {
     /// Adds the properties of a file that the running node hides or does not describe.
     pub(in crate::cli) fn add_file(&mut self, path: &Path) -> anyhow::Result<()> {
         let settings = properties_file::read(path)?;
+        self.has_file = true;
         // The running node describes resolved values, but the new node receives the references.
         for (name, setting) in settings.iter() {
             let is_copied = !is_node_specific(name) && !TOPOLOGY.contains(&name);
@@ -187,7 +193,7 @@ async fn choose_source(admin: &Admin, quorum: &QuorumDescription, given: Option<
 }
 
 /// Describes a voter through its controller listener.
-pub(in crate::cli) async fn describe_controller(admin: &Admin, id: i32) -> anyhow::Result<Vec<Property>> {
+async fn describe_controller(admin: &Admin, id: i32) -> anyhow::Result<Vec<Property>> {
     let addresses = admin.quorum_addresses().await?;
     let found = addresses.iter().find(|(voter, _)| *voter == id);
     let (_, address) = found.with_context(|| format!("the cluster did not return the address of controller {id}"))?;

@@ -2,7 +2,10 @@
 
 use std::cmp::Ordering;
 
+use ottla_admin::report::ClientRow;
+
 use super::report::Report;
+use crate::cli::cluster::clients::identity;
 use crate::output::{Table, bytes_of};
 
 /// A table of the report.
@@ -13,10 +16,11 @@ pub(super) enum View {
     Nodes,
     Groups,
     Partitions,
+    Clients,
 }
 
 impl View {
-    pub(super) const ALL: [Self; 4] = [Self::Topics, Self::Nodes, Self::Groups, Self::Partitions];
+    pub(super) const ALL: [Self; 5] = [Self::Topics, Self::Nodes, Self::Groups, Self::Partitions, Self::Clients];
 
     pub(super) fn title(self) -> &'static str {
         match self {
@@ -24,6 +28,7 @@ impl View {
             Self::Nodes => "nodes",
             Self::Groups => "groups",
             Self::Partitions => "unhealthy partitions",
+            Self::Clients => "clients",
         }
     }
 
@@ -45,6 +50,17 @@ impl View {
             ],
             Self::Groups => &["GROUP", "STATE", "LAG", "LAG CHANGE/S", "READS/S", "BEHIND S"],
             Self::Partitions => &["PARTITION", "STATE", "LEADER", "REPLICAS", "IN SYNC"],
+            Self::Clients => &[
+                "CLIENT ID",
+                "USER",
+                "HOST",
+                "REQUESTS/S",
+                "MOSTLY",
+                "IN/S",
+                "OUT/S",
+                "ERRORS/MIN",
+                "THROTTLED MS/MIN",
+            ],
         }
     }
 
@@ -53,6 +69,7 @@ impl View {
         match self {
             Self::Topics | Self::Groups => 2,
             Self::Nodes | Self::Partitions => 0,
+            Self::Clients => 3,
         }
     }
 }
@@ -157,6 +174,20 @@ fn rows(report: &Report, view: View) -> Vec<Vec<Cell>> {
                 vec![text(&p.partition), text(p.state), leader, ids(&p.replicas), ids(&p.in_sync)]
             };
             report.partitions.iter().map(row).collect()
+        }
+        View::Clients => {
+            let row = |c: &ClientRow| {
+                let traffic = [
+                    Cell::Number(c.requests_per_s),
+                    c.main_request().map_or(Cell::Unknown, text),
+                    Cell::Bytes(c.bytes_in_per_s),
+                    Cell::Bytes(c.bytes_out_per_s),
+                    Cell::Number(c.errors as f64),
+                    Cell::Number(c.throttled_ms as f64),
+                ];
+                identity(c).map(Cell::Text).into_iter().chain(traffic).collect()
+            };
+            report.clients.iter().map(row).collect()
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_admin::report::LostMajority;
+use ottla_admin::report::{ClientRow, LostMajority};
 use ottla_client::TopicPartition;
 use serde::Serialize;
 
@@ -26,6 +26,10 @@ pub(super) struct Report {
     pub(super) groups_left_out: usize,
     /// Whether a group coordinator is or may be unavailable.
     pub(super) groups_may_be_missing: bool,
+    /// Their rates cover the last minute.
+    pub(super) clients: Vec<ClientRow>,
+    /// Why clients may be missing.
+    pub(super) clients_unknown: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -91,6 +95,8 @@ impl Report {
             partition_count: now.partitions.len(),
             groups_left_out: now.groups_left_out,
             groups_may_be_missing: now.may_lack_groups(),
+            clients: now.clients.clients.clone(),
+            clients_unknown: now.clients.unknown.clone(),
         }
     }
 }
@@ -101,7 +107,7 @@ fn rate(before: f64, now: f64, seconds: f64) -> f64 {
 }
 
 fn state(p: &super::sample::Partition) -> Option<&'static str> {
-    match (p.leader < 0, p.replicas.iter().all(|id| p.in_sync.contains(id))) {
+    match (p.leader < 0, p.replicas.iter().all(|id| p.in_sync.contains(id) || p.adding.contains(id))) {
         (true, _) => Some("offline"),
         (false, false) => Some("under-replicated"),
         (false, true) => None,
@@ -199,7 +205,8 @@ mod tests {
 
     fn sample(at_ms: i64, end: i64, committed: i64, bytes: f64) -> Sample {
         let tp = TopicPartition::new("t", 0);
-        let partition = Partition { leader: 1, replicas: vec![1, 2], in_sync: vec![1], end: Some(end) };
+        let partition =
+            Partition { leader: 1, replicas: vec![1, 2], in_sync: vec![1], adding: Vec::new(), end: Some(end) };
         let figures =
             NodeFigures { bytes_in: bytes, topics: [("t".into(), (bytes, 0.0))].into(), ..Default::default() };
         Sample {
@@ -217,7 +224,7 @@ mod tests {
                 is_lag_partial: false,
             }],
             groups_left_out: 0,
-            hides_coordinators: false,
+            ..Sample::default()
         }
     }
 

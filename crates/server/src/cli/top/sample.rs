@@ -1,10 +1,10 @@
 //! [`Sample`]: counters of a cluster at one moment, from Kafka's protocol and from the HTTP addresses of its nodes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ottla_admin::node_http;
-use ottla_admin::report::{self, LostMajority};
+use ottla_admin::report::{self, ClientTraffic, LostMajority};
 use ottla_client::admin::{Coordinators, ListedGroup, OffsetSpec};
 use ottla_client::cluster::{Lane, PartitionView, Topics};
 use ottla_client::config::IsolationLevel;
@@ -39,6 +39,7 @@ pub(super) struct Sample {
     pub(super) groups_left_out: usize,
     /// Whether the user may not describe the topic of the group coordinators.
     pub(super) hides_coordinators: bool,
+    pub(super) clients: ClientTraffic,
 }
 
 impl Sample {
@@ -75,6 +76,8 @@ pub(super) struct Partition {
     pub(super) leader: i32,
     pub(super) replicas: Vec<i32>,
     pub(super) in_sync: Vec<i32>,
+    /// The replicas that a reassignment is adding.
+    pub(super) adding: Vec<i32>,
     /// `None` if the leader did not tell it.
     pub(super) end: Option<i64>,
 }
@@ -109,13 +112,15 @@ pub(super) struct Sampler {
     admin: Admin,
     lags: LagReader,
     is_local: bool,
+    /// Why the user may not list the clients.
+    clients_denied: Arc<OnceLock<String>>,
 }
 
 impl Sampler {
     pub(super) async fn new(admin: Admin) -> Self {
         let is_local = node_http::is_local(&admin.cluster().config().bootstrap_servers).await;
         let lags = LagReader::new(admin.cluster(), IsolationLevel::ReadCommitted, LAG_BYTES);
-        Self { admin, lags, is_local }
+        Self { admin, lags, is_local, clients_denied: Arc::default() }
     }
 
     /// Takes a sample.
@@ -128,7 +133,12 @@ impl Sampler {
         let looks: Vec<_> =
             view.brokers.values().map(|b| task::spawn("node", self.clone().look_at(b.clone()))).collect();
         // A cluster may forbid the question, or have ZooKeeper.
-        let lost_majority = report::quorum(admin).await.ok().and_then(Result::err);
+        let quorum = report::quorum(admin).await.ok();
+        let moving = match quorum {
+            Some(Ok(_)) => admin.list_partition_reassignments().await.unwrap_or_default(),
+            _ => BTreeMap::new(),
+        };
+        let lost_majority = quorum.and_then(Result::err);
         let mut sample = Sample { at_ms: time::monotonic_ms(), lost_majority, ..Sample::default() };
         let coordinators = view.topics.values().find(|topic| &*topic.name == Coordinators::GROUPS.topic);
         if coordinators.is_none_or(|topic| topic.partitions.is_empty()) {
@@ -140,6 +150,10 @@ impl Sampler {
         let all = topics.iter().flat_map(|t| t.partitions.iter().map(|p| (Arc::clone(&t.name), p)));
         sample.partitions =
             all.map(|(topic, p)| (TopicPartition { topic, partition: p.partition }, partition(p, lost))).collect();
+        for (name, reassignment) in moving {
+            sample.partitions.entry(name).and_modify(|partition| partition.adding = reassignment.adding);
+        }
+        sample.clients = self.clients().await;
         let (mut replicas, mut groups): (BTreeMap<TopicPartition, u64>, _) = (BTreeMap::new(), Vec::new());
         for look in looks {
             let Ok(look) = look.await else { continue };
@@ -157,6 +171,19 @@ impl Sampler {
             *sample.sizes.entry(partition.topic).or_default() += bytes;
         }
         Ok(sample)
+    }
+
+    /// A denial is not repeated, because each one would be audited.
+    async fn clients(&self) -> ClientTraffic {
+        let cause = match self.clients_denied.get() {
+            Some(denial) => denial.clone(),
+            None => match Box::pin(report::client_traffic(&self.admin)).await {
+                Ok(traffic) => return traffic,
+                Err(error) if error.is_retriable() => error.to_string(),
+                Err(error) => self.clients_denied.get_or_init(|| error.to_string()).clone(),
+            },
+        };
+        ClientTraffic { clients: Vec::new(), unknown: vec![cause] }
     }
 
     /// Adds the brokers that are registered, or have replicas, and do not serve clients.
@@ -194,12 +221,16 @@ impl Sampler {
         // Share groups and groups of Streams have no committed offsets of this kind.
         listed.retain(|group| matches!(group.group_type.as_str(), "" | "classic" | "consumer"));
         sample.groups_left_out = listed.len().saturating_sub(GROUPS_MAX);
+        let ends = sample.partitions.iter().filter_map(|(partition, p)| Some((partition.clone(), p.end?))).collect();
         for group in listed.into_iter().take(GROUPS_MAX) {
             let (offsets, assigned) =
                 tokio::join!(self.admin.group_offsets(&group.id), report::assigned_partitions(&self.admin, &group));
             let Ok(offsets) = offsets else { continue };
-            let end = |tp: &TopicPartition| sample.partitions.get(tp).and_then(|partition| partition.end);
-            let is_counted = |tp: &TopicPartition| end(tp).is_some_and(|end| end == 0 || offsets.contains_key(tp));
+            let uncommitted = assigned.iter().flatten().filter(|tp| !offsets.contains_key(*tp)).cloned().collect();
+            let emptied = report::emptied(&self.admin, uncommitted, &ends).await;
+            let is_counted = |tp: &TopicPartition| {
+                ends.get(tp).is_some_and(|end| *end == 0 || offsets.contains_key(tp) || emptied.contains(tp))
+            };
             let is_lag_partial = !assigned.is_some_and(|assigned| offsets.keys().chain(&assigned).all(is_counted));
             let committed = offsets.into_iter().map(|(partition, at)| (partition, at.offset)).collect();
             sample.groups.push(Group {
@@ -210,7 +241,6 @@ impl Sampler {
                 ..Group::default()
             });
         }
-        let ends = sample.partitions.iter().filter_map(|(partition, p)| Some((partition.clone(), p.end?))).collect();
         let positions: Vec<_> = sample.groups.iter().flat_map(|group| group.committed.clone()).collect();
         let (lags, now_ms) = (self.lags.read(positions, &ends).await, time::wall_clock_ms());
         for group in &mut sample.groups {
@@ -256,6 +286,7 @@ fn partition(p: &PartitionView, lost: Option<&LostMajority>) -> Partition {
         leader: if runs(&p.leader) { p.leader } else { -1 },
         replicas: p.replicas.clone(),
         in_sync: p.isr.iter().copied().filter(runs).collect(),
+        adding: Vec::new(),
         end: None,
     }
 }

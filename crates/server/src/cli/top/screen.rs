@@ -58,7 +58,7 @@ impl State {
         match key.code {
             KeyCode::Tab | KeyCode::Right => self.show(View::ALL[(at + 1) % count]),
             KeyCode::BackTab | KeyCode::Left => self.show(View::ALL[(at + count - 1) % count]),
-            KeyCode::Char(digit @ '1'..='4') => self.show(View::ALL[digit as usize - '1' as usize]),
+            KeyCode::Char(digit @ '1'..='5') => self.show(View::ALL[digit as usize - '1' as usize]),
             KeyCode::Char('s') => {
                 let columns = self.view.columns().len();
                 let (column, _) = *self.sort();
@@ -104,6 +104,9 @@ impl State {
         let mut tabs = self.tabs();
         if self.view == View::Groups && report.groups_may_be_missing {
             tabs += &format!("  {}", super::MISSING_GROUPS);
+        }
+        if self.view == View::Clients {
+            tabs += &format!("  {}", report.clients_unknown.first().map_or("rates of the last minute", String::as_str));
         }
         let mut lines = vec![summary(report, trouble), tabs, head];
         lines.extend(rows.iter().skip(self.first_row).take(room).map(|row| (*row).to_owned()));

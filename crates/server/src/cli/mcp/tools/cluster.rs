@@ -75,6 +75,7 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
 async fn check(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let (facts, report) = doctor::examine(&context.admin, &context.connect).await?;
     let answer = Answer::new(ottla_admin::doctor::summary(&facts, &report.findings, &report.not_checked));
+    let answer = answer.with("certificates", report.certificates);
     Ok(answer.with("not_checked", report.not_checked).list("findings", &report.findings, &arguments))
 }
 

@@ -23,7 +23,7 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool {
         name: "describe_group",
         title: "Describe a group",
-        description: "A group's members, partition assignments, lag in records and seconds, and the reason for its last rebalance.",
+        description: "A group's members, partition assignments, lag in records and seconds, and its recent rebalances with their reasons.",
         parameters: &[must("group", Kind::Text, "Group ID"), SKIP, LIMIT],
         effect: Effect::Reads,
         run: |context, arguments| Box::pin(describe(context, arguments)),
@@ -62,6 +62,8 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
         .with("unavailable_partitions", group.unavailable_partitions)
         .with("lag_seconds", group.lag_ms.map(seconds))
         .with("last_rebalance", group.last_rebalance)
+        .with("rebalances", group.rebalances)
+        .with("status", group.status.map(|status| status.status.summary()))
         .with("explanation", group.explanation)
         .with("members_total", members.len())
         .with("members", members)

@@ -81,7 +81,7 @@ fn answer(action: &Action, found: Value, arguments: &Arguments) -> Answer {
             fields.into_iter().fold(answer, |answer, (name, value)| match (name.as_str(), value) {
                 // A truncated plan could not be executed.
                 ("plan", plan) if action.has_preview() => answer.whole(&name, plan),
-                ("moves", Value::Array(moves)) if action.has_preview() => answer.list(&name, &moves, arguments),
+                ("moves" | "clients", Value::Array(list)) => answer.list(&name, &list, arguments),
                 (_, value) => answer.with(&name, value),
             })
         }
