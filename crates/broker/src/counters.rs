@@ -9,6 +9,7 @@ pub use ottla_metrics::Counter;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
 
+use crate::metrics::queues::QueueLengths;
 use crate::request_times::{API_SLOTS, RequestTimes, api_slot};
 
 /// Error codes of Kafka 4.4 range from -1 to 133. The table for all APIs takes 160 KiB.
@@ -22,6 +23,7 @@ pub struct Counters {
     errors: Box<[AtomicU64]>,
     /// Times of requests.
     pub times: RequestTimes,
+    pub(crate) queue_lengths: QueueLengths,
     /// Bytes of records that producers wrote.
     pub bytes_in: Counter,
     /// Bytes of records that consumers fetched.
@@ -50,6 +52,7 @@ impl Default for Counters {
             requests: (0..API_SLOTS).map(|_| Counter::default()).collect(),
             errors: (0..API_SLOTS * ERROR_SLOTS).map(|_| AtomicU64::new(0)).collect(),
             times: RequestTimes::default(),
+            queue_lengths: QueueLengths::default(),
             bytes_in: Counter::default(),
             bytes_out: Counter::default(),
             replication_bytes_out: Counter::default(),

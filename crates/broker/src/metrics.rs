@@ -11,6 +11,7 @@ mod fetches;
 mod groups;
 pub mod lag;
 mod partitions;
+pub(crate) mod queues;
 mod quotas;
 mod remote_log;
 mod requests;
@@ -45,9 +46,10 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
     let now_ms = time::monotonic_ms();
     let mut omitted = Omitted::default();
     requests::write(&server.counters, server.config.has_confluent_metric_names(), now_ms, out);
+    queues::write(&server.counters, now_ms, out);
     connections::write(server, now_ms, &mut omitted, out);
     quotas::write(&*server.quota, &mut omitted, out);
-    cluster::write(server, out);
+    cluster::write(server, &mut omitted, out);
     out.metric("ottla_oauthbearer_keys_missing", Kind::Gauge, "1 if a listener has no keys of its identity provider.")
         .plain(server.security.lacks_provider_keys());
     out.metric(

@@ -1,10 +1,35 @@
 //! Metrics of the process and of this node's replica of the metadata log.
 
+/// Rows of a common prefix, the rest of Strimzi's name, and the rest of another name.
+macro_rules! names {
+    ($($prefix:literal: $($strimzi:literal => $other:literal),+;)+) => {
+        &[$($((concat!($prefix, $strimzi), concat!($prefix, $other)),)+)+]
+    };
+}
+
 pub(crate) mod confluent;
+pub(crate) mod reporter;
 
 use ottla_controller::QuorumController;
 use ottla_env::{fs, process, time};
+use ottla_metadata::image::BrokerRegistration;
 use ottla_metrics::{Exposition, Kind, Labels};
+
+/// The names on which Confluent's rules and the Metrics Reporter agree.
+const RAFT_NAMES: &[(&str, &str)] = names! {
+    "kafka_server_":
+        "raftmetrics_append_records_rate" => "raft_metrics_append_records_rate",
+        "raftmetrics_commit_latency_avg" => "raft_metrics_commit_latency_avg",
+        "raftmetrics_commit_latency_max" => "raft_metrics_commit_latency_max",
+        "raftmetrics_current_epoch" => "raft_metrics_current_epoch",
+        "raftmetrics_current_leader" => "raft_metrics_current_leader",
+        "raftmetrics_current_vote" => "raft_metrics_current_vote",
+        "raftmetrics_election_latency_avg" => "raft_metrics_election_latency_avg",
+        "raftmetrics_election_latency_max" => "raft_metrics_election_latency_max",
+        "raftmetrics_fetch_records_rate" => "raft_metrics_fetch_records_rate",
+        "raftmetrics_high_watermark" => "raft_metrics_high_watermark",
+        "raftmetrics_log_end_offset" => "raft_metrics_log_end_offset";
+};
 
 /// Metrics of the process. `idle` is the idle share of the worker threads, which do the work of Kafka's network threads
 /// and request handlers.
@@ -30,6 +55,18 @@ pub(crate) fn process(idle: f64, out: &mut Exposition) {
     out.metric("process_max_fds", Kind::Gauge, "Maximum number of open file descriptors.")
         .plain(process::descriptor_limit());
     disk_traffic(out);
+}
+
+/// Kafka's `BrokerState`. `registration` is `None` until the broker has started.
+pub(crate) fn broker_state(registration: Option<&BrokerRegistration>, is_stopping: bool, out: &mut Exposition) {
+    let state = match registration {
+        Some(broker) if is_stopping && !broker.fenced => 6,
+        _ if is_stopping => 7,
+        Some(_) => 3,
+        None => 1,
+    };
+    let help = "1 while the broker starts, 3 while it runs, 6 while it transfers leadership, and 7 while it stops.";
+    out.metric("kafka_server_kafkaserver_brokerstate", Kind::Gauge, help).plain(state);
 }
 
 /// The bytes that the process has read from storage and written to it. Only Linux reports them.

@@ -18,6 +18,8 @@ struct Row {
     status: PartitionStatus,
     /// Whether this broker leads, and a replica is out of sync or lacks records although it is in the ISR.
     is_under_replicated: bool,
+    /// Whether this broker leads, and replicas are being added or removed.
+    is_reassigning: bool,
 }
 
 /// Name, help, and value of a metric with a sample for each partition; `None` leaves the sample out.
@@ -33,7 +35,7 @@ const OF_REPLICAS: [OfPartition; 4] = [
 
 /// Partitions that this broker leads.
 const OF_LEADERS: [OfPartition; 10] = [
-    ("kafka_cluster_partition_replicascount", "Replicas.", |p| p.led(|l| l.replicas)),
+    ("kafka_cluster_partition_replicascount", "Replication factor.", |p| p.led(|l| l.replicas)),
     ("kafka_cluster_partition_insyncreplicascount", "Number of in-sync replicas.", |p| p.led(|l| l.isr)),
     ("kafka_cluster_partition_underminisr", "1 if acks=all is rejected.", |p| {
         p.led(|l| usize::from(l.isr < l.min_isr))
@@ -44,7 +46,7 @@ const OF_LEADERS: [OfPartition; 10] = [
     ("kafka_topic_partition_current_offset", "High watermark.", |p| p.led(|_| 0).map(|_| p.high_watermark)),
     ("kafka_topic_partition_oldest_offset", "Log start offset.", |p| p.led(|_| 0).map(|_| p.log_start_offset)),
     ("kafka_topic_partition_leader", "ID of the leader.", |p| p.led(|_| 0).map(|_| i64::from(p.node_id))),
-    ("kafka_topic_partition_replicas", "Replicas.", |p| p.led(|l| l.replicas)),
+    ("kafka_topic_partition_replicas", "Replication factor.", |p| p.led(|l| l.replicas)),
     ("kafka_topic_partition_in_sync_replica", "Number of in-sync replicas.", |p| p.led(|l| l.isr)),
     ("kafka_topic_partition_leader_is_preferred", "1 if the preferred replica is the leader.", |p| {
         p.led(|l| usize::from(l.is_preferred))
@@ -57,16 +59,20 @@ const UNDER_REPLICATED: [&str; 2] =
 /// `online` is ordered by topic and partition.
 pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Omitted, out: &mut Exposition) {
     omitted.partitions += online.len().saturating_sub(MAX_PARTITIONS);
+    let image = broker.image();
     let rows: Vec<Row> = online
         .iter()
         .map(|partition| {
             let status = partition.status();
+            let led = status.leader.and_then(|_| image.topics.partition(&partition.topic, partition.index));
             Row {
                 labels: Labels::new(&[("topic", &partition.topic), ("partition", &partition.index)]),
                 status,
                 is_under_replicated: status
                     .leader
                     .is_some_and(|l| l.is_under_replicated() || partition.has_incomplete_isr()),
+                is_reassigning: led
+                    .is_some_and(|it| !it.adding_replicas.is_empty() || !it.removing_replicas.is_empty()),
             }
         })
         .collect();
@@ -104,6 +110,11 @@ fn totals(broker: &Broker, rows: &[Row], out: &mut Exposition) {
             "kafka_server_replicamanager_underreplicatedpartitions",
             "Under-replicated partitions led by this broker.",
             rows.iter().filter(|row| row.is_under_replicated).count(),
+        ),
+        (
+            "kafka_server_replicamanager_reassigningpartitions",
+            "Partitions led by this broker that are being reassigned.",
+            rows.iter().filter(|row| row.is_reassigning).count(),
         ),
         (
             "kafka_server_replicamanager_underminisrpartitioncount",

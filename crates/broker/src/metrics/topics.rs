@@ -20,7 +20,7 @@ fn once_counted(counter: &Counter) -> Option<u64> {
 pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Omitted, out: &mut Exposition) {
     let topics: Vec<&Arc<Partition>> =
         online.chunk_by(|a, b| a.topic == b.topic).filter_map(<[Arc<Partition>]>::first).collect();
-    omitted.topics = topics.len().saturating_sub(MAX_TOPICS);
+    omitted.topics = omitted.topics.max(topics.len().saturating_sub(MAX_TOPICS));
     let labelled: Vec<(Labels, &Partition)> = topics
         .iter()
         .take(MAX_TOPICS)
@@ -99,6 +99,11 @@ pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Om
             replicas.isr_shrinks.get(),
         ),
         ("kafka_server_replicamanager_isrexpands_total", "Additions of followers to ISRs.", replicas.isr_expands.get()),
+        (
+            "kafka_server_replicamanager_failedisrupdates_total",
+            "Changes of ISRs that the controller rejected.",
+            replicas.failed_isr_updates.get(),
+        ),
     ] {
         out.metric(name, Kind::Counter, help).plain(value);
     }

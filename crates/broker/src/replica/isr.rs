@@ -249,6 +249,9 @@ impl Partition {
         let mut role = self.role.write();
         let Role::Leader(leader) = &mut *role else { return Ok(()) };
         let error = ErrorCode::from_code(answer.error_code).unwrap_or(ErrorCode::UnknownServerError);
+        if !matches!(error, ErrorCode::None | ErrorCode::NewLeaderElected) {
+            self.context.counters.failed_isr_updates.add(1);
+        }
         match error {
             ErrorCode::None if answer.leader_epoch == leader.leader_epoch => {
                 self.idle_fetches.update(leader);

@@ -26,7 +26,7 @@ pub struct PartitionStatus {
 /// State of a partition that this broker leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderStatus {
-    /// Number of replicas.
+    /// Number of replicas, without those that a reassignment is adding.
     pub replicas: usize,
     /// Number of replicas in sync.
     pub isr: usize,
@@ -44,7 +44,7 @@ impl PartitionStatus {
 }
 
 impl LeaderStatus {
-    /// Whether a replica is not in sync.
+    /// Whether fewer replicas are in sync than the replication factor. As in Kafka, a reassignment does not raise it.
     #[must_use]
     pub fn is_under_replicated(&self) -> bool {
         self.isr < self.replicas
@@ -61,10 +61,12 @@ impl Partition {
     /// The state for metrics.
     #[must_use]
     pub fn status(&self) -> PartitionStatus {
-        let log = self.log();
+        let (log, image) = (self.log(), self.context.metadata.current());
+        let registration = image.topics.partition(&self.topic, self.index);
+        let replication_factor = registration.map(|it| it.replicas.len().saturating_sub(it.adding_replicas.len()));
         let leader = match &*self.role.read() {
             Role::Leader(leader) => Some(LeaderStatus {
-                replicas: leader.replicas.len(),
+                replicas: replication_factor.unwrap_or(leader.replicas.len()),
                 isr: leader.isr.len(),
                 min_isr: leader.effective_min_isr(log.config().min_insync_replicas),
                 is_preferred: leader.replicas.first() == Some(&self.context.node_id),

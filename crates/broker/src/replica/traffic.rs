@@ -50,6 +50,8 @@ pub struct ReplicaCounters {
     pub isr_shrinks: Counter,
     /// Proposals to add a follower to an ISR.
     pub isr_expands: Counter,
+    /// Proposals that the controller rejected.
+    pub(crate) failed_isr_updates: Counter,
     /// Segments that were repaired from other replicas.
     pub(crate) repaired_segments: Counter,
     /// Damaged offsets that no replica has.

@@ -374,6 +374,13 @@ impl BrokerConfig {
         Reader::quiet(&self.settings).string("ottla.metrics.names") == "confluent"
     }
 
+    /// Whether `ottla.metrics.names` is `strimzi-reporter`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_reporter_metric_names(&self) -> bool {
+        Reader::quiet(&self.settings).string("ottla.metrics.names") == "strimzi-reporter"
+    }
+
     /// The `ottla.audit.log.*` properties.
     #[doc(hidden)]
     #[must_use]

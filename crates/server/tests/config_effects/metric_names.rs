@@ -71,6 +71,34 @@ fn confluent_names_are_added() {
 }
 
 #[test]
+fn the_names_of_the_metrics_reporter_and_of_dashboard_variables_exist() {
+    with_node(
+        &[("ottla.http.listener", "127.0.0.1:0"), ("ottla.metrics.names", "strimzi-reporter")],
+        |node| async move {
+            eventually("the address is logged", async || address(&node).is_some()).await;
+            let http = address(&node).unwrap();
+            node.try_create("orders", Some(2), &[]).await.unwrap();
+            node.produce(ProducerRecord::new("orders", b"tea")).await.unwrap();
+            reaches(http, "kafka_server_kafkaserver_brokerstate", 3.0).await;
+            let all = scrape(http).await;
+            for (series, value) in [
+                (&*format!(r#"kafka_broker_info{{id="1",address="{}"}}"#, node.server.address()), 1.0),
+                (r#"kafka_topic_partitions{topic="orders"}"#, 2.0),
+                (r#"kafka_server_brokertopicmetrics_messagesinpersec_total{topic="orders"}"#, 1.0),
+                (r#"kafka_server_raft_metrics_current_state_info{current_state="leader"}"#, 1.0),
+                ("kafka_server_raft_metrics_current_leader", 1.0),
+                ("kafka_server_replicamanager_failedisrupdatespersec_total", 0.0),
+            ] {
+                assert_eq!(all.get(series), Some(&value), "{series}");
+            }
+            assert!((0.0..1.0).contains(&all["kafka_network_requestchannel_requestqueuesize"]));
+            let idle = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_total";
+            eventually("the idle time grows", async || scrape(http).await[idle] > all[idle]).await;
+        },
+    );
+}
+
+#[test]
 fn coordinators_report_their_records_groups_and_loads() {
     let properties = [("ottla.http.listener", "127.0.0.1:0"), ("transaction.state.log.num.partitions", "1")];
     with_node(&properties, |node| async move {
@@ -127,6 +155,46 @@ async fn start_with_http(cluster: &mut Cluster, id: i32) -> SocketAddr {
     eventually("the node has started", async || node.log().contains(&format!("http://{http}"))).await;
     eventually("the node is ready", async || get(http, "/readyz").await.status == 200).await;
     http
+}
+
+#[test]
+fn a_move_is_not_under_replication() {
+    with_cluster(["controller", "broker", "broker"], |mut cluster| async move {
+        cluster.node(1).stop().await.unwrap();
+        let controller = start_with_http(&mut cluster, 1).await;
+        cluster.node(2).stop().await.unwrap();
+        let broker = start_with_http(&mut cluster, 2).await;
+        for (topic, replicas) in [("moved", &[2][..]), ("degraded", &[2, 3]), ("offline", &[3])] {
+            cluster.assign(topic, &[replicas]).await;
+        }
+        // The move cannot finish while its target is down.
+        cluster.node(3).stop().await.unwrap();
+        let moves = [(TopicPartition::new("moved", 0), Some(vec![2, 3]))].into();
+        let outcomes = cluster.admin().await.alter_partition_reassignments(&moves).await.unwrap();
+        assert!(outcomes.values().all(Result::is_ok), "{outcomes:?}");
+        let reassigning = "kafka_server_replicamanager_reassigningpartitions";
+        let under_replicated = "kafka_server_replicamanager_underreplicatedpartitions";
+        reaches(broker, reassigning, 1.0).await;
+        reaches(broker, under_replicated, 1.0).await;
+        let all = scrape(broker).await;
+        for (name, values) in [
+            ("kafka_cluster_partition_underreplicated", [0.0, 1.0]),
+            ("kafka_topic_partition_under_replicated_partition", [0.0, 1.0]),
+            ("kafka_cluster_partition_replicascount", [1.0, 2.0]),
+            ("kafka_topic_partition_replicas", [1.0, 2.0]),
+        ] {
+            let of = |topic| all[&format!(r#"{name}{{topic="{topic}",partition="0"}}"#)];
+            assert_eq!(["moved", "degraded"].map(of), values, "{name}");
+        }
+        reaches(controller, "kafka_controller_kafkacontroller_preferredreplicaimbalancecount", 1.0).await;
+        reaches(controller, r#"kafka_topic_partitions{topic="offline"}"#, 1.0).await;
+        assert!(!all.keys().any(|series| series.starts_with("kafka_topic_partitions")));
+
+        cluster.node(3).start().await.unwrap();
+        reaches(broker, reassigning, 0.0).await;
+        reaches(broker, under_replicated, 0.0).await;
+        reaches(broker, r#"kafka_cluster_partition_replicascount{topic="moved",partition="0"}"#, 2.0).await;
+    });
 }
 
 #[test]

@@ -6,9 +6,9 @@ rows! {
     "ottla.http.listener": String = none where Any, High, ReadOnly,
         yes("server::config_effects::http::http_listener"),
         "`HOST:PORT` or `https://HOST:PORT` for metrics, health and the console; empty to disable. A node without a properties file uses 127.0.0.1:8080.";
-    "ottla.metrics.names": String = "strimzi" where ExactlyOneOf(&["strimzi", "confluent"]), Medium, ReadOnly,
+    "ottla.metrics.names": String = "strimzi" where ExactlyOneOf(&["strimzi", "strimzi-reporter", "confluent"]), Medium, ReadOnly,
         yes("server::config_effects::metric_names::confluent_names_are_added"),
-        "The JMX exporter rules that metric names follow. `confluent` adds the names that the dashboards of Confluent's jmx-monitoring-stacks use.";
+        "The names of metrics. `strimzi` follows Strimzi's rules for the JMX exporter. `strimzi-reporter` adds the names of Strimzi's Metrics Reporter, and `confluent` those of Confluent's jmx-monitoring-stacks.";
     "ottla.schema.registry.listener": String = none where Any, High, ReadOnly,
         yes("server::config_effects::schema_registry::schema_registry_listener"),
         "`HOST:PORT` or `https://HOST:PORT` for the schema registry; empty to disable. A node without a properties file uses 127.0.0.1:8081.";
