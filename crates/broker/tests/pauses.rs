@@ -140,6 +140,21 @@ fn the_longest_throttle_time_applies() {
     }
 }
 
+#[test]
+fn pipelined_requests_do_not_pass_a_throttled_one_that_waits_for_followers() {
+    for (produce_ms, appended) in [(0, 3), (PAUSE_MS, 1)] {
+        simulate_quota(Arc::new(Fixed { produce_ms, ..Fixed::default() }), &[1, 2], |rig| async move {
+            let client = rig.connect().await;
+            for correlation_id in 1..=3 {
+                client.send(9, correlation_id, &produce(-1, 1000, &batch("x"))).await;
+            }
+            let answer = receive(&client).await;
+            assert_eq!(decode::<ProduceResponse<'_>>(&answer, 9, true).throttle_time_ms, produce_ms);
+            assert_eq!(rig.broker.replicas.online()[0].status().log_end_offset, appended);
+        });
+    }
+}
+
 /// acks=0 has no response with a throttle time, but the connection is muted.
 #[test]
 fn a_producer_with_acks_0_is_muted() {

@@ -251,15 +251,20 @@ impl Progress {
         if failed.is_some() {
             cx.server.counters.failed_produce_requests.add(1);
         }
+        let throttle_ms = cx.pause_ms(QuotaKind::Produce, plan.request_bytes);
         match (plan.acks, failed) {
             (0, Some(code)) => Err(CloseReason::UnacknowledgedProduceFailed(code)),
-            (0, None) => Ok(HandlerResult::Nothing { mute_ms: cx.pause_ms(QuotaKind::Produce, plan.request_bytes) }),
-            _ if waits.is_empty() => answer(&cx, &plan, &outcomes),
-            _ => Ok(HandlerResult::Later(Box::pin(async move {
-                free_frame(&mut cx);
-                delayed::wait(&waits, plan.timeout_ms, |i, code| outcomes[i] = Outcome::error(code)).await;
-                answer(&cx, &plan, &outcomes)
-            }))),
+            (0, None) => Ok(HandlerResult::Nothing { mute_ms: throttle_ms }),
+            _ if waits.is_empty() => answer(&cx, &plan, &outcomes, throttle_ms),
+            _ => {
+                let later = Box::pin(async move {
+                    free_frame(&mut cx);
+                    delayed::wait(&waits, plan.timeout_ms, |i, code| outcomes[i] = Outcome::error(code)).await;
+                    answer(&cx, &plan, &outcomes, throttle_ms)
+                });
+                // The connection is muted only after the response. Pipelined requests must wait until then.
+                Ok(if throttle_ms > 0 { HandlerResult::Exclusive(later) } else { HandlerResult::Later(later) })
+            }
         }
     }
 }
@@ -472,14 +477,19 @@ impl Outcome {
     }
 }
 
-fn answer(cx: &BrokerRequest, plan: &Plan, outcomes: &[Outcome]) -> Result<HandlerResult, CloseReason> {
+fn answer(
+    cx: &BrokerRequest,
+    plan: &Plan,
+    outcomes: &[Outcome],
+    throttle_ms: i32,
+) -> Result<HandlerResult, CloseReason> {
     let answer = answer_naming(cx, plan, outcomes, NamesLeader::Always)?;
     let result = if outcomes.iter().any(|outcome| outcome.names_leader == NamesLeader::WithoutLaterRequest) {
         answer.without_later_request(answer_naming(cx, plan, outcomes, NamesLeader::WithoutLaterRequest)?)
     } else {
         answer
     };
-    Ok(result.throttled(cx.pause_ms(QuotaKind::Produce, plan.request_bytes)))
+    Ok(result.throttled(throttle_ms))
 }
 
 /// The response, with the leaders of the partitions whose results want it at least as much as `least`.
