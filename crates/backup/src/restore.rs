@@ -20,7 +20,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use ottla_client::admin::NewTopic;
 use ottla_client::{Admin, ErrorCode};
 use ottla_env::diagnostic::Diagnostic;
-use ottla_link::catalog::{self, AclHosts, AclPlan, Capacity, Note, NoteKind, confine_acls};
+use ottla_link::catalog::{self, AclHosts, AclPlan, Note, NoteKind, confine_acls};
 use ottla_link::target::Target;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -273,10 +273,10 @@ impl Restore {
             );
         }
 
-        let (capacity, mut notes) = (Capacity::read(&self.admin).await?, Vec::new());
+        let (destination, mut notes) = (topics::Destination::read(&self.admin, &self.scope.point).await?, Vec::new());
         for (name, saved) in &self.scope.topics {
             let (new, suspended_retention) =
-                topics::define(name, &saved.definition, &owner, &capacity, &self.options, &mut notes);
+                topics::define(name, &saved.definition, &owner, &destination, &self.options, &mut notes);
             if existing.contains_key(name) {
                 self.started.push(new)
             } else {

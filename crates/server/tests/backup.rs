@@ -183,6 +183,42 @@ async fn round_trip(source: &Node, target: &Node) -> Directory {
 }
 
 #[test]
+fn a_topic_restored_into_its_cluster_inherits_as_before() {
+    with_node(WITHOUT_AUTHORIZER, |node| async move {
+        let backup = Directory::new();
+        node.create("orders", &[("segment.ms", "777777")]).await;
+        node.create("users", &[("cleanup.policy", "compact")]).await;
+        node.create("archive", &[("retention.ms", "-1")]).await;
+        node.fill("orders", 5, 1).await;
+        let own = async || {
+            let (admin, mut all) = (node.admin().await, Vec::new());
+            for topic in ["archive", "orders", "users"] {
+                let entries = admin.describe_configs(&ConfigResource::Topic(topic.to_owned())).await.unwrap();
+                let own = entries.into_iter().filter(|it| it.source == ottla_client::admin::ConfigSource::Topic);
+                all.extend(own.map(|it| (topic, it.name, it.value)));
+            }
+            all
+        };
+        let suspended = || {
+            let ran = ottla(["doctor", "-o", "json", "-b", &node.server.address().to_string()]);
+            let report: Value = ran.stdout.parse().unwrap();
+            let found = report["findings"].as_array().unwrap().iter().find(|it| it["check"] == "suspended-retention");
+            found.map(|finding| finding["on"].clone())
+        };
+        let before = own().await;
+        backup.run(&node, "backup run");
+        for topic in ["archive", "orders", "users"] {
+            delete_topic(&node, topic).await;
+        }
+        backup.run(&node, "restore --topic archive --topic orders --topic users");
+        assert_eq!(suspended(), Some(json!(["orders", "users"])));
+        backup.run(&node, "restore --topic archive --topic orders --topic users --apply-retention -y");
+        eventually("the topics have only their own properties", async || own().await == before).await;
+        assert_eq!(suspended(), None);
+    });
+}
+
+#[test]
 fn a_cluster_is_restored_as_it_was_at_a_time() {
     with_node(PROPERTIES, |source| async move {
         let target = Node::start(PROPERTIES).await;

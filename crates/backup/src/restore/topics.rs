@@ -13,7 +13,8 @@ use super::select::{OWNER_PREFIX, Scope};
 use crate::point::Point;
 use crate::{Repository, itemize};
 
-const RETENTION: [&str; 2] = ["retention.bytes", "retention.ms"];
+const RETENTION_BYTES: &str = "retention.bytes";
+const RETENTION: [&str; 2] = [RETENTION_BYTES, "retention.ms"];
 const UNLIMITED: &str = "-1";
 /// The properties that suspend compaction, with their defaults. Saved tombstones may have expired, so the cleaner would
 /// remove them before a restored group has read them.
@@ -110,12 +111,33 @@ fn has_retention(topic: &Topic) -> bool {
     topic.config("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
 }
 
+/// The cluster into which topics are restored.
+pub(super) struct Destination {
+    capacity: Capacity,
+    /// Whether the backup was taken from it.
+    is_source: bool,
+}
+
+impl Destination {
+    pub(super) async fn read(admin: &Admin, point: &Point) -> Result<Self> {
+        let is_source = admin.describe_cluster().await?.cluster_id == point.cluster_id;
+        Ok(Self { capacity: Capacity::read(admin).await?, is_source })
+    }
+
+    /// Whether the saved topic inherited this value from this cluster, and would inherit it again. The brokers of
+    /// another cluster may have other defaults than the one that was asked.
+    fn is_inherited(&self, saved: &Topic, name: &str, value: &str) -> bool {
+        let before = saved.config(name).filter(|_| !saved.configs.contains_key(name));
+        self.is_source && before == Some(value) && self.capacity.inherited(name) == Some(value)
+    }
+}
+
 /// Returns the mirror topic for a saved topic, and the retention limits that it suspends.
 pub(super) fn define(
     name: &str,
     saved: &Topic,
     owner: &str,
-    capacity: &Capacity,
+    destination: &Destination,
     options: &RestoreOptions,
     notes: &mut Vec<Note>,
 ) -> (NewTopic, Properties) {
@@ -123,16 +145,24 @@ pub(super) fn define(
     topic
         .configs
         .extend(options.configs.get_key_value("cleanup.policy").map(|(key, value)| (key.clone(), value.clone())));
-    let mut new = capacity.fit(&topic, options.replication_factor, notes);
+    let mut new = destination.capacity.fit(&topic, options.replication_factor, notes);
+    let limits = retention_limits(&topic, options);
     if has_retention(&topic) {
         new.configs.extend(RETENTION.map(|name| (name.to_owned(), UNLIMITED.to_owned())));
+    }
+    // This value has no other effect than -1, but shows `ottla doctor` that the retention is only suspended. The limits
+    // of tiered storage may depend on -1.
+    if RETENTION.iter().any(|name| limits.contains_key(*name)) && topic.config("remote.storage.enable") != Some("true")
+    {
+        new.configs.insert(RETENTION_BYTES.to_owned(), FOREVER.to_owned());
     }
     if suspends_compaction(&topic, options) {
         new.configs.extend(COMPACTION_LAGS.map(|(name, _)| (name.to_owned(), FOREVER.to_owned())));
     }
+    new.configs.retain(|name, value| !destination.is_inherited(saved, name, value));
     new.configs.extend(options.configs.clone());
     new.configs.insert(OWNER.to_owned(), owner.to_owned());
-    (new, retention_limits(&topic, options))
+    (new, limits)
 }
 
 /// Applies the overridden properties to the topics of an earlier run, and suspends their retention accordingly.
@@ -191,11 +221,22 @@ pub async fn apply_retention(
         let mut limits = retention_limits(&saved.definition, options);
         limits
             .retain(|property, _| topic.configs.get(property).is_some_and(|value| value == suspended_value(property)));
+        let bytes = saved.definition.config(RETENTION_BYTES).unwrap_or(UNLIMITED);
+        if topic.config(RETENTION_BYTES) == Some(FOREVER)
+            && bytes != FOREVER
+            && !options.configs.contains_key(RETENTION_BYTES)
+        {
+            limits.insert(RETENTION_BYTES.to_owned(), bytes.to_owned());
+        }
         changes.extend((!limits.is_empty()).then(|| (name.clone(), limits)));
     }
+    let destination = Destination::read(admin, &scope.point).await?;
     for (name, limits) in changes.iter().filter(|_| !dry_run) {
-        let limits: Vec<_> =
-            limits.iter().map(|(key, value)| (key.clone(), ConfigChange::Set(value.clone()))).collect();
+        let change = |key: &str, value: &str| match scope.topics.get(name) {
+            Some(saved) if destination.is_inherited(&saved.definition, key, value) => ConfigChange::Delete,
+            _ => ConfigChange::Set(value.to_owned()),
+        };
+        let limits: Vec<_> = limits.iter().map(|(key, value)| (key.clone(), change(key, value))).collect();
         admin.alter_configs(&ConfigResource::Topic(name.clone()), &limits, false).await?;
     }
     Ok(changes)

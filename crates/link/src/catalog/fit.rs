@@ -63,6 +63,13 @@ impl Capacity {
         })
     }
 
+    /// The value that a topic inherits if it does not set the property.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inherited(&self, name: &str) -> Option<&str> {
+        self.defaults.get(name).map(String::as_str).or_else(|| ottla_metadata::config::topic::row(name)?.default)
+    }
+
     /// The copy of a topic. By default, it has as many replicas as the source, and at least the target's default:
     /// services that keep records in object storage report one replica.
     pub fn fit(&self, topic: &Topic, replication_factor: Option<i16>, notes: &mut Vec<Note>) -> NewTopic {
