@@ -221,6 +221,20 @@ fn a_client_certificate_that_the_peers_reject_blocks() {
 }
 
 #[test]
+fn properties_for_ottla_alone_are_checked_and_written_to_the_drop_in() {
+    with_node(&[], |Node { server }| async move {
+        let report = Report::of(&server, &["--set", "ottla.metrics.names=confluent"]);
+        let drop_in = report.0["drop_in"].as_str().unwrap();
+        assert!(drop_in.contains(" --override ottla.metrics.names=confluent\n"), "{drop_in}");
+        assert!(drop_in.contains("\nSyslogIdentifier=ottla\n"), "`doctor` suggests `journalctl -t ottla`");
+        Report::of(&server, &["--set", "ottla.metrics.names=other"]).find("startup", "ottla.metrics.names");
+        let ran =
+            ottla(["migrate", "check", server.properties_file().to_str().unwrap(), "--set", "super.users=User:a"]);
+        assert!(ran.code == Some(2) && ran.stderr.contains("in the properties file instead"), "{}", ran.stderr);
+    });
+}
+
+#[test]
 fn a_failed_check_removes_only_its_own_earlier_drop_in() {
     let dir = tempfile::tempdir().unwrap();
     let (saved, missing) = (dir.path().join("ottla.conf"), dir.path().join("missing.properties"));

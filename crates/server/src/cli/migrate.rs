@@ -11,6 +11,7 @@
 
 mod acls;
 mod back;
+mod changed_files;
 mod cluster;
 mod drop_in;
 mod encoding;
@@ -74,10 +75,20 @@ pub(crate) struct CheckArgs {
     /// Write the systemd drop-in to this file if nothing blocks
     #[arg(long, value_name = "FILE", requires = "file")]
     drop_in: Option<PathBuf>,
+    /// Add a property that only Ottla gets to the check and to the drop-in, such as ottla.http.listener=:7071
+    #[arg(long, value_name = "KEY=VALUE", requires = "file", value_parser = own_property)]
+    set: Vec<String>,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+/// Any other property would make the node behave differently than under Kafka, without a finding.
+fn own_property(text: &str) -> Result<String, String> {
+    let (name, value) = ottla_admin::units::key_value(text)?;
+    let is_own = name.starts_with("ottla.");
+    is_own.then(|| format!("{name}={value}")).ok_or_else(|| format!("set {name} in the properties file instead"))
 }
 
 /// Flags of `migrate wait`.
@@ -114,7 +125,9 @@ async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         drop_in::remove_earlier(path)?;
     }
     let (mut report, service) = match &args.file {
-        Some(file) => check_node(file, args.to, true).await.map(|(report, service)| (report, Some(service)))?,
+        Some(file) => {
+            check_node(file, args.to, &args.set, true).await.map(|(report, service)| (report, Some(service)))?
+        }
         None => (remote::check(&*args.connect.admin_with(&health::TIMEOUTS).await?).await?, None),
     };
     if args.file.is_none() || args.connect.is_explicit() {
@@ -143,8 +156,9 @@ async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if report.is_blocked() { exit::SERIOUS } else { exit::DONE }))
 }
 
-async fn check_node(file: &Path, target: Target, connects: bool) -> anyhow::Result<(Report, Service)> {
+async fn check_node(file: &Path, target: Target, set: &[String], connects: bool) -> anyhow::Result<(Report, Service)> {
     let mut request = Request { target, service: Service::of(file)?, connects };
+    request.service.overrides.extend_from_slice(set);
     let report = match request.service.process.is_some() {
         true => service::check_as_user(&mut request)?,
         false => node::check(&request).await,
@@ -158,7 +172,7 @@ async fn check_node(file: &Path, target: Target, connects: bool) -> anyhow::Resu
 /// # Errors
 /// If this user cannot tell, because the node runs or will run as another one.
 pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<[Vec<String>; 3]> {
-    let (report, service) = check_node(file, Target::Ottla, false).await?;
+    let (report, service) = check_node(file, Target::Ottla, &[], false).await?;
     let problems = [&node::STARTUP[..], &[node::LISTENER], &[node::DIRECTORY]].map(|checks| {
         let found = report.findings.iter().filter(|finding| checks.contains(&&*finding.check));
         found.map(|finding| finding.seen.clone()).collect::<Vec<_>>()

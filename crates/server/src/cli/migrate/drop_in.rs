@@ -52,7 +52,8 @@ pub(super) fn text(service: &Service, program: &Path) -> String {
     let (path, directory) = (path(service), service.working_directory.to_string_lossy().replace('%', "%%"));
     format!(
         "# {path}\n[Service]\nType=simple\nPIDFile=\nRemainAfterExit=no\n{account}\
-         WorkingDirectory={}\nExecStart=\nExecStart={command}\nExecReload=\nExecStop=\nTimeoutStopSec=420\n",
+         WorkingDirectory={}\nExecStart=\nExecStart={command}\nExecReload=\nExecStop=\nTimeoutStopSec=420\n\
+         SyslogIdentifier=ottla\n",
         directory.replace(['\n', '\r'], " ")
     )
 }

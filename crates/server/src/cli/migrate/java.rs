@@ -65,7 +65,7 @@ pub(super) fn exporter_address(option: &str) -> Option<(&str, u16)> {
 
 pub(super) fn check(options: &[String], config: &BrokerConfig, report: &mut Report) {
     let metrics_port = config.ottla_http_listener.as_ref().map(|listener| listener.bind.port);
-    let listener = |address: &str| format!("ottla.http.listener={address}\nottla.console.access=none");
+    let listener = |address: &str| format!("--set ottla.http.listener={address} --set ottla.console.access=none");
     for option in options.iter().filter(|option| option.starts_with("-javaagent:")) {
         let agent = option.split('=').next().unwrap_or_default();
         match exporter_address(option) {
@@ -76,7 +76,7 @@ pub(super) fn check(options: &[String], config: &BrokerConfig, report: &mut Repo
             }
             Some((host, port)) => {
                 report.add(Effect::Stops, "metrics", format!("the JMX exporter on port {port}")).remedy(
-                    "add to the properties file, with ottla.metrics.names=confluent for Confluent's dashboards",
+                    "add to this command, with --set ottla.metrics.names=confluent for Confluent's dashboards",
                     listener(&format!("{host}:{port}")),
                 )
             }
@@ -87,7 +87,7 @@ pub(super) fn check(options: &[String], config: &BrokerConfig, report: &mut Repo
         let finding =
             report.add(Effect::Stops, "jmx", format!("JMX on port {port}; Ottla serves metrics to Prometheus"));
         if metrics_port.is_none() {
-            finding.set(listener("0.0.0.0:8080"));
+            finding.remedy("add to this command", listener("0.0.0.0:8080"));
         }
     }
     if properties(options).any(|(name, _)| name == "kafka.logs.dir") {

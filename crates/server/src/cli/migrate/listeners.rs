@@ -1,8 +1,6 @@
 //! The differences between Ottla and Apache Kafka in whom a listener admits with the same configuration.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
 
 use ottla_broker::security::node_security::{check_names, file_modules, has_sasl, has_ssl, ssl_config};
 use ottla_metadata::MetadataImage;
@@ -10,16 +8,12 @@ use ottla_metadata::config::dynamic::in_effect;
 use ottla_metadata::config::effective::{EffectiveConfig, IGNORING};
 use ottla_metadata::config::listeners::{Listener, SecurityProtocol};
 use ottla_metadata::config::{BrokerConfig, Layers, Settings, migration};
+use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::jaas::JaasConfig;
-use ottla_security::sasl::{Mechanism, login_file};
 use ottla_security::ssl::ClientAuth;
 
 use super::report::{Effect, Report, listed};
-use super::service::Service;
-use crate::properties_file;
 
-/// A JVM needs longer than this to read its first file.
-const JVM_START_MS: i64 = 200;
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const REMOVE: &str = "remove from the properties file";
 
@@ -100,14 +94,6 @@ pub(super) fn check_both_ways(config: &BrokerConfig, image: &MetadataImage, sett
     }
 }
 
-/// The files from which config providers take values of the properties file.
-fn provided_files(file: &Path) -> Vec<String> {
-    let settings = properties_file::read(file).unwrap_or_default();
-    let references = settings.iter().flat_map(|(_, setting)| setting.value.split("${").skip(1));
-    let places = references.filter_map(|rest| rest.split_once('}')?.0.split_once(':')?.1.rsplit_once(':'));
-    places.map(|(path, key)| if Path::new(path).is_dir() { format!("{path}/{key}") } else { path.to_owned() }).collect()
-}
-
 /// Checks what does not depend on files, so that it also works with what a broker discloses.
 pub(super) fn check_properties(config: &BrokerConfig, settings: &Settings, report: &mut Report) {
     for listener in config.listeners.iter().filter(|listener| only_ottla_checks_certificates(listener, settings)) {
@@ -119,14 +105,12 @@ pub(super) fn check_properties(config: &BrokerConfig, settings: &Settings, repor
     }
 }
 
-pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataImage, report: &mut Report) {
+pub(super) fn check(config: &BrokerConfig, image: &MetadataImage, report: &mut Report) {
     let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     check_properties(config, &settings, report);
     if migration::replaces_kafka(config, image) {
         check_both_ways(config, image, &settings, report);
     }
-    let mut files = BTreeSet::from_iter(provided_files(&service.file));
-    files.extend([service.file.display().to_string()].into_iter().chain(login_file::path()));
     let with_tls: Vec<&Listener> = config.listeners.iter().filter(|listener| has_ssl(listener.protocol)).collect();
     for listener in &with_tls {
         let (name, tls) = (&listener.name, ssl_config(&settings, &listener.name));
@@ -143,7 +127,6 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
             );
             report.add(Effect::Changes, "certificate-names", seen);
         }
-        files.extend(tls.key_store.location.into_iter().chain(tls.trust_store.location));
     }
     if !with_tls.is_empty() {
         let seen = format!(
@@ -167,16 +150,5 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
     if config.listeners.iter().any(has_scram) {
         let seen = "Ottla accepts valid SCRAM passwords from librdkafka before 2.6.1, which Kafka 4 rejects";
         report.add(Effect::Changes, "scram", seen);
-    }
-    if let Some(process) = service.process.as_ref().filter(|process| process.java_options.is_some()) {
-        let changed_ms = |file: &str| std::fs::metadata(file).map(|it| it.ctime() * 1000 + it.ctime_nsec() / 1_000_000);
-        for file in files.iter().filter(|file| changed_ms(file).is_ok_and(|ms| ms > process.started_ms + JVM_START_MS))
-        {
-            let seen = format!("{file} has changed since Kafka started, and Ottla would use its current content");
-            report
-                .add(Effect::Changes, "changed-file", seen)
-                .remedy("restart Kafka with it first, and check again", "");
-            report.not_checked.push(format!("whether other nodes trust and authorize what has changed in {file}"));
-        }
     }
 }

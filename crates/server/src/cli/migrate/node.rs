@@ -63,6 +63,9 @@ pub(super) async fn check(Request { target, service, connects }: &Request) -> Re
         if let Some(security) = startup.node.security.as_ref().filter(|_| *connects && *target == Target::Ottla) {
             peers::check(config, security, metadata, &mut report).await;
         }
+        if *connects && *target == Target::Ottla {
+            super::changed_files::check(service, config, &metadata.image, &mut report).await;
+        }
         // The log of a stopped node is outdated.
         if service.process.is_some() {
             cluster::check_stop(metadata, config, &mut report);
@@ -120,7 +123,7 @@ fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
         check_sources(service, report);
     }
     if let Some(metadata) = &node.metadata {
-        listeners::check(service, config, &metadata.image, report);
+        listeners::check(config, &metadata.image, report);
         Cluster::of_log(metadata).check(config, report);
         cluster::check_topics(&metadata.image, report);
     }
