@@ -54,6 +54,23 @@ fn settings_that_cannot_be_copied_are_refused_by_name() {
 }
 
 #[test]
+fn one_attempt_reports_all_obstacles() {
+    let mut existing = template(&["listeners=A://:1,B://:2", "broker.rack=a", "super.users", "ssl.key.password"]);
+    (existing.dynamic, existing.has_file) = (["ssl.key.password".to_owned()].into(), true);
+    let error = join(&existing, &["num.partition=3"]).unwrap_err();
+    let expected = [
+        "5 reasons",
+        "--set listeners=",
+        "did you mean",
+        "--rack",
+        "super.users: set each with --set KEY=VALUE, because the file",
+        "ssl.key.password: set each with --set KEY=VALUE, or use --from-broker",
+    ];
+    assert_eq!(error.lines().count(), expected.len(), "{error}");
+    assert!(error.lines().zip(expected).all(|(line, text)| line.contains(text)), "{error}");
+}
+
+#[test]
 fn a_different_retention_causes_a_warning() {
     let notes = |set| join(&template(&["log.retention.hours=9000"]), &[set]).unwrap().1;
     assert!(notes("log.retention.hours=1").contains("log.retention.hours must be the same on all brokers"));
