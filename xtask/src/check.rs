@@ -28,6 +28,7 @@ const TYPED_PYTHON: &[&str] = &[
     "compat/containers/image_tests.py",
     "compat/containers/module_tests.py",
     "compat/containers/suite.py",
+    "compat/dashboards",
     "compat/launcher",
     "compat/fixtures",
     "compat/hosted/harness.py",
