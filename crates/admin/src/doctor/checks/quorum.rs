@@ -61,7 +61,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
             false => Finding::serious("lagging-voter", on, seen)
                 .because("If one more voter fails, topic changes and leader elections become unavailable."),
         };
-        findings.push(finding.remedy("start them, or check their logs", "journalctl -u ottla -n 50"));
+        findings.push(finding.remedy("start them, or check their logs", super::NODE_LOG));
     }
     let seen = count(voters.len(), "voter");
     if voters.len() == 1 && facts.brokers.len() > 1 {
@@ -90,7 +90,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
         findings.push(
             Finding::warning("old-metadata", on, format!("no new metadata for more than {} s", LAG_MS / 1000))
                 .because("These nodes return stale leader and topic metadata to clients.")
-                .remedy("start them, or check their logs", "journalctl -u ottla -n 50"),
+                .remedy("start them, or check their logs", super::NODE_LOG),
         );
     }
     findings

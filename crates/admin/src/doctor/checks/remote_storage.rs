@@ -7,7 +7,7 @@ use super::super::finding::Finding;
 
 const CHECK_STORE: &str =
     "check the store and the credentials in rsm.config.*; the broker retries, and logs the errors";
-const LOG: &str = "journalctl -u ottla -n 50";
+const LOG: &str = super::NODE_LOG;
 const METADATA_TOPIC: &str = "ottla topic describe __remote_log_metadata";
 
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {

@@ -31,7 +31,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
             .because("The partition is unavailable unless another replica can lead it.")
             .remedy(
                 "find the cause in the broker's log, such as the permissions of a file",
-                "journalctl -u ottla -p err",
+                "journalctl -t ottla --grep ERROR -n 50",
             )
     });
     let directories = facts.unusable_directories.iter().map(|(node, seen)| {

@@ -6,7 +6,8 @@ use super::super::finding::Finding;
 const OFFSETS: &str = "__consumer_offsets";
 
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {
-    let findings = [unclean_elections(facts), offsets_not_compacted(facts), idle_groups(facts)];
+    let findings =
+        [unclean_elections(facts), offsets_not_compacted(facts), suspended_retention(facts), idle_groups(facts)];
     findings.into_iter().flatten().chain(policy_violations(facts)).collect()
 }
 
@@ -42,6 +43,24 @@ fn offsets_not_compacted(facts: &Facts) -> Option<Finding> {
     let finding = Finding::serious("offsets-not-compacted", [OFFSETS.to_owned()], format!("cleanup.policy={policy}"))
         .because("Retention deletes the committed offsets of groups, which then fall back to auto.offset.reset.");
     Some(finding.run(format!("ottla topic alter {OFFSETS} --set cleanup.policy=compact")))
+}
+
+/// `ottla restore` sets these limits to their highest values.
+fn suspended_retention(facts: &Facts) -> Option<Finding> {
+    let is_suspended = |t: &&Topic| {
+        let has_highest = |policy: &str, key: &str| {
+            t.config.list("cleanup.policy").contains(&policy) && t.config.number(key) == Some(i64::MAX)
+        };
+        has_highest("delete", "retention.bytes") && t.config.number("retention.ms") == Some(-1)
+            || has_highest("compact", "min.compaction.lag.ms")
+    };
+    let topics: Vec<String> = facts.topics.iter().filter(is_suspended).map(|t| t.name.clone()).collect();
+    let seen = "retention or compaction is suspended, as after a restore";
+    let finding = (!topics.is_empty()).then(|| Finding::warning("suspended-retention", topics, seen))?;
+    Some(finding.because("The topics grow until the disks are full.").remedy(
+        "when the consumers have caught up, repeat the restore command with",
+        "--point NUMBER --apply-retention",
+    ))
 }
 
 /// Groups that stand still lose their offsets before the records that they have not read.
