@@ -31,6 +31,8 @@ export const TITLES = {
   "unbalanced-leaders": "Leaders are unbalanced",
   "unclean-election": "Unclean leader election is enabled",
   "offsets-not-compacted": "Retention deletes committed offsets",
+  "suspended-retention": "Retention is suspended",
+  "ineffective-acl": "ACLs have no effect",
   "short-offsets": "Offsets expire before the records do",
   "topic-policy": "Topics violate a policy",
   "hanging-transaction": "A transaction is hanging",
