@@ -1,5 +1,7 @@
 //! [`Fault`] is the error of a failed request.
 
+mod explanation;
+
 use std::fmt;
 
 use hyper::StatusCode;
@@ -9,6 +11,8 @@ use ottla_admin::offsets::NoPlan;
 use ottla_client::{Error, ErrorCode};
 use ottla_http::{ApiError, BadRequest, Reply, reply};
 use serde_json::{Value, json};
+
+use crate::catalog::Action;
 
 /// Why a call has no result.
 #[derive(Debug)]
@@ -50,6 +54,14 @@ impl Fault {
     /// The same error, with a sentence before it.
     pub(crate) fn after(self, sentence: &str) -> Self {
         Self { message: format!("{sentence}: {}", self.message), ..self }
+    }
+
+    /// The same error of an action, with its cause and remedy in place of Kafka's error code.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn explained(self, action: &Action) -> Self {
+        let explained = self.cause.as_deref().and_then(|cause| explanation::of(&self.message, cause, action.needs));
+        Self { message: explained.unwrap_or(self.message), ..self }
     }
 
     /// Whether the request names something that does not exist.

@@ -1,45 +1,79 @@
 // Chooses the page by the address, and handles links and keys.
 import { watchCluster } from "./cluster-state.js";
 import { showClusters } from "./clusters.js";
-import { about, empty, failed, h, home, loading, pill, within } from "./dom.js";
+import { about, api, empty, failed, home, loading, NO_RESPONSE, pill, redraw, segments, shownPage, within, ZONE } from "./dom.js";
 import { hideForbiddenPages, markPage } from "./menu.js";
-import { PAGES, usualJson } from "./pages.js";
+import { PAGES, RESOURCES, usualJson } from "./pages.js";
 import { openSearch } from "./search.js";
 
 const main = document.getElementById("main");
-let leaving = new AbortController(), module = null;
+let leaving = new AbortController(), module = null, lacksModule = false;
 
 document.getElementById("place").textContent = location.host;
+document.getElementById("zone").textContent = `Time zone: ${ZONE}`;
 for (const link of document.querySelectorAll("header a")) link.href = within("/");
 
-const parts = () => location.pathname.slice(home.length).split("/").filter(Boolean).map(decodeURIComponent);
+const parts = () => segments(location.pathname.slice(home.length));
 
 function address() {
   const [first = "", ...rest] = parts();
   document.getElementById("json").href = home + "/api" + (module?.json?.(rest) ?? usualJson(first, rest));
 }
 
+/** Finds out what the user may do on a page, which offers nothing else. `names` has the resource that the page is about. */
+async function permissions(names) {
+  const known = await about();
+  return known.denied && (await api(`/console?${new URLSearchParams(names)}`)).denied;
+}
+
+/** Browsers remember that a module has failed to load, until the document is loaded again. */
+async function load(page) {
+  if (lacksModule) {
+    await api("/console");
+    location.reload();
+  }
+  return page?.load().catch(() => {
+    lacksModule = true;
+    throw new Error(NO_RESPONSE);
+  });
+}
+
+/** Replaces the page with a newer version of itself, and keeps what was typed into its filters. */
+function renew(content) {
+  const filters = () => [...main.querySelectorAll("input[type=search]")], typed = new Map(filters().map((one) => [one.placeholder, one.value]));
+  redraw(main, () => main.replaceChildren(content));
+  for (const filter of filters().filter((one) => (typed.get(one.placeholder) ?? one.value) !== one.value)) {
+    filter.value = typed.get(filter.placeholder);
+    filter.dispatchEvent(new Event("input"));
+  }
+}
+
 async function show(isNew) {
   leaving.abort();
   leaving = new AbortController();
-  const { signal } = leaving, [first = "", ...rest] = parts(), page = PAGES[first];
+  const { signal } = leaving, [first = "", ...rest] = parts(), page = Object.hasOwn(PAGES, first) ? PAGES[first] : undefined;
+  const names = RESOURCES[first] && rest.length ? { [RESOURCES[first]]: rest[0] } : {}, hadFocus = main.contains(document.activeElement);
   markPage(first);
   document.title = [rest.at(0), page?.name, "Ottla"].filter(Boolean).join(" · ");
+  main.ariaBusy = "true";
   // A fast answer needs no sign that something loads.
-  const slow = setTimeout(() => main.replaceChildren(loading()), 150);
-  let content, loaded = null;
+  const slow = setTimeout(() => { if (!signal.aborted && (isNew || !module)) main.replaceChildren(loading()); }, 150);
+  let content;
   try {
-    // The pages offer only what the user may do.
-    [loaded] = await Promise.all([page?.load(), about().then(hideForbiddenPages, () => {})]);
+    const [loaded, denied] = await Promise.all([load(page), permissions(names).catch(() => null)]);
     if (signal.aborted) return;
+    Object.assign(shownPage, { signal, names, denied });
+    hideForbiddenPages();
     module = loaded;
     address();
     content = page ? await loaded.show(rest, signal) : empty("Page not found.");
   } catch (error) { content = failed(error); }
   clearTimeout(slow);
   if (signal.aborted) return;
-  main.replaceChildren(content);
-  if (isNew) { main.focus({ preventScroll: true }); scrollTo(0, 0); }
+  if (isNew) main.replaceChildren(content); else renew(content);
+  main.ariaBusy = null;
+  if (isNew || hadFocus && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
+  if (isNew) scrollTo(0, 0);
 }
 
 const go = (href) => { history.pushState(null, "", within(href)); show(true); };
@@ -52,6 +86,15 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   go(url.pathname + url.search);
 });
+// The second click of a double click would repeat an action that has already finished, and so would a key that is held.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.closest("button.main, button[data-once]")) { event.preventDefault(); event.stopPropagation(); }
+}, true);
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Enter" || event.target.matches("textarea") && !event.ctrlKey && !event.metaKey) return;
+  // In a long form, Enter in a field must not send what is only half filled in.
+  if (event.repeat || event.target.matches("form[data-long] :is(input:not([type=file]), select)")) { event.preventDefault(); event.stopPropagation(); }
+}, true);
 addEventListener("popstate", () => show(true));
 document.addEventListener("address", address);
 document.addEventListener("reload", () => show(false));

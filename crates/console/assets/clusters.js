@@ -12,7 +12,7 @@ export async function showClusters(place, page) {
   place.replaceChildren(...[
     choose,
     user != null && h("span", { class: "muted", title: "Logged in as" }, user),
-    has_session && button("Log out", async () => { await fetch("/logout", { method: "POST" }); location.assign("/logout"); }),
+    has_session && button("Log out", async () => { sessionStorage.clear(); await fetch("/logout", { method: "POST" }); location.assign("/logout"); }),
     user == null && can_log_in && button("Log in", () => location.assign(loginPage())),
   ].filter(Boolean));
 }

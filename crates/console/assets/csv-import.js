@@ -1,6 +1,6 @@
 // Imports a file: the server validates it and reports the column types, and the user confirms.
 import { run } from "./act.js";
-import { about, api, check, empty, failed, h, many, may, path, repeat, say } from "./dom.js";
+import { about, api, check, empty, failed, h, many, may, path, post, repeat, say } from "./dom.js";
 import { inline } from "./highlight.js";
 import { syntax } from "./json.js";
 import { firstRows } from "./sql-topics.js";
@@ -103,7 +103,7 @@ export function csvImport(existing, schemas = {}) {
   const flags = FLAGS.map(([, label]) => check(label));
   const more = h("details", {}, h("summary", {}, "Options"), OPTIONS.map(([, label], i) => h("label", {}, label, inputs[i])), flags.map((flag) => flag.element));
   const problem = h("div"), result = h("div", { role: "status" });
-  const post = (file, validate_only) => api(path("topics", topic(), "records", "file"), { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ file, validate_only }) });
+  const send = (file, validate_only) => post(path("topics", topic(), "records", "file"), { file, validate_only });
   // Counts changes, so that the response to an outdated validation is ignored.
   let version = 0;
   const reset = () => { problem.replaceChildren(); result.replaceChildren(); return ++version; };
@@ -143,7 +143,7 @@ export function csvImport(existing, schemas = {}) {
       const before = await api(path("topics", topic())).catch(() => ({ partitions: [] }));
       const end = offsets(before, "end_offset"), earlier = end - offsets(before, "start_offset");
       result.append(progressOf(topic(), end, records, writing.signal));
-      const { written, error } = await post(content, false).finally(() => writing.abort());
+      const { written, error } = await send(content, false).finally(() => writing.abort());
       if (!error) {
         say(`${many(written, "record")} written to ${topic()}${earlier > 0 ? `, appended to about ${many(earlier, "existing record")}` : ""}.`);
         return result.isConnected && await showResult(topic(), !existing);
@@ -167,7 +167,8 @@ export function csvImport(existing, schemas = {}) {
     result.replaceChildren(empty("Validating…"), h("progress", { "aria-label": "Validation" }));
     try {
       const content = await upload(file.files[0]);
-      const { summary, preview, warning } = await post(content, true);
+      if (!existing) await run("create_topic", { topic: topic(), dry_run: true });
+      const { summary, preview, warning } = await send(content, true);
       if (current !== version) return;
       names.replaceChildren(...summary.columns.map(([name]) => h("option", { value: name })));
       result.replaceChildren(h("div", {},

@@ -1,5 +1,5 @@
 // Builds the page. Text only ever becomes text nodes: whatever records and names contain is shown, never interpreted.
-import { LargeInteger, parse } from "./json.js";
+import { LargeInteger, parse, stringify } from "./json.js";
 
 /** The beginning of all addresses of this cluster, in a console for several: "/clusters/NAME". */
 export const home = /^\/clusters\/[^/]+/.exec(location.pathname)?.[0] ?? "";
@@ -24,6 +24,8 @@ export function h(tag, attributes = {}, ...children) {
 /** The login page, which leads back to this page. */
 export const loginPage = () => "/login?to=" + encodeURIComponent(location.pathname + location.search);
 
+export const NO_RESPONSE = "The console is not responding; check that it is running, and try again.";
+
 export class ApiError extends Error {
   constructor(message, status, field) { super(message); this.status = status; this.field = field; }
 }
@@ -37,7 +39,7 @@ export async function api(path, options) {
   try {
     response = await fetch(home + "/api" + path, options);
   } catch {
-    throw new ApiError("This node is not responding.", 0);
+    throw new ApiError(NO_RESPONSE, 0);
   }
   // With a challenge, the browser has already asked for a password.
   const needsLogin = response.status === 401 && !response.headers.has("WWW-Authenticate");
@@ -50,7 +52,21 @@ export async function api(path, options) {
   return value;
 }
 
-export const path = (...parts) => "/" + parts.map(encodeURIComponent).join("/");
+export const post = (path, body) => api(path, { method: "POST", headers: { "Content-Type": "application/json" }, body: stringify(body) });
+
+/** An address with these names as its segments. Browsers remove the segments `.` and `..`, so these get a tilde, as in the API. */
+export const path = (...parts) => "/" + parts.map((part) => encodeURIComponent(part).replace(/^(?=~*\.\.?$)/, "~")).join("/");
+
+/** The names in an address. A percent sign that begins no escape stands for itself. */
+export const segments = (address) => address.split("/").filter(Boolean).map((part) => {
+  try { return decodeURIComponent(part).replace(/^~(?=~*\.\.?$)/, ""); } catch { return part; }
+});
+
+/** Opens a page of the console. */
+export const go = (address) => document.dispatchEvent(new CustomEvent("go", { detail: address }));
+
+/** The page that is shown: `signal` is aborted when it is left, and ACLs deny the actions in `denied` for the resource in `names`. */
+export const shownPage = { signal: new AbortController().signal, names: {}, denied: null };
 
 const plain = new Intl.NumberFormat("en", { maximumFractionDigits: 20 });
 export const count = (n) => n == null ? "–" : plain.format(n instanceof LargeInteger ? BigInt(String(n)) : n);
@@ -81,6 +97,9 @@ export function time(ms) {
   return `${t.getFullYear()}-${two(t.getMonth() + 1)}-${two(t.getDate())} ${two(t.getHours())}:${two(t.getMinutes())}:${two(t.getSeconds())}.${String(t.getMilliseconds()).padStart(3, "0")}`;
 }
 
+/** The browser's zone, such as "Europe/Oslo". */
+export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 /** 1 → "1 partition", 2 → "2 partitions", 2 with "query" and "queries" → "2 queries". */
 export const many = (n, noun, nouns = noun + "s") => `${count(n)} ${n === 1 ? noun : nouns}`;
 
@@ -97,8 +116,11 @@ export function link(href, text) {
   const topic = /^\/(?:topics|dead-letters)\/([^/?]+)/.exec(href)?.[1];
   return topic && !may("describe_topic", { topic }) ? h("span", {}, text) : h("a", { href }, text);
 }
+/** Writes the error codes that reports and warnings quote, such as `NOT_COORDINATOR (16)`, as words. */
+export const inWords = (text) => text.replace(/\b([A-Z]+(?:_[A-Z]+)+) \(-?\d+\)/g,
+  (_, name) => name.endsWith("_AUTHORIZATION_FAILED") ? "permission denied" : name.replaceAll("_", " ").toLowerCase());
 /** A message whose parts in backticks are shown as code. */
-export const prose = (text) => text.split(/`([^`]+)`/).map((part, i) => i % 2 ? h("code", {}, part) : part);
+export const prose = (text) => inWords(text).split(/`([^`]+)`/).map((part, i) => i % 2 ? h("code", {}, part) : part);
 export const pill = (text, kind) => h("span", { class: `pill ${kind ?? "muted"}` }, text);
 /** A bar that is filled to a share between 0 and 1. */
 export function meter(share) {
@@ -141,14 +163,19 @@ export const about = () => known ??= api("/console").then((found) => described =
 
 /** Whether `*` in a pattern can stand for text so that it becomes `text`. */
 const fits = (pattern, text) => new RegExp(`^${pattern.split("*").map((part) => part.replace(/[.+?^${}()|[\]\\]/g, "\\$&")).join(".*")}$`, "s").test(text);
-/** Whether the user may do an action with these arguments: the console is not read-only, and no role forbids it. Call it after `about`. */
+/** Whether the user may do an action with these arguments: the console is not read-only, and no role or ACL forbids it. Call it after `about`. */
 export function may(name, { topic } = {}) {
+  const isOfPage = topic == null || topic === shownPage.names.topic;
+  if ((isOfPage && shownPage.denied || described?.denied)?.includes(name)) return false;
   const allowed = described?.actions ? described.actions[name] : true;
   return allowed === true || !!allowed?.some((pattern) => topic == null || fits(pattern, topic));
 }
 
+/** Capitalizes the first word, unless it is the name of a property, a file or a host. */
+export const capital = (text) => /^(?:[a-z']+|dead-letter)(?:[,:]? |$)/.test(text) ? text[0].toUpperCase() + text.slice(1) : text;
+
 export const loading = () => h("p", { class: "muted" }, "Loading…");
-export const failed = (error) => h("p", { class: "notice error", role: "alert" }, error.message);
+export const failed = (error) => h("p", { class: "notice error", role: "alert" }, capital(inWords(error.message)));
 export const empty = (text, ...more) => h("p", { class: "notice" }, prose(text), more);
 export const tile = (value, label, kind) => h("div", { class: "tile" }, h("b", { class: kind }, value), h("span", {}, label));
 
@@ -159,16 +186,30 @@ export function say(text) {
   setTimeout(() => line.remove(), 6000);
 }
 
+/** Calls `draw`, which replaces the content of `root`. Keeps the focus and the open details. */
+export function redraw(root, draw) {
+  const label = (one) => `${one.tagName} ${one.dataset.name ?? one.ariaLabel ?? one.href ?? one.textContent}`;
+  /** The controls by their labels. Equal labels are numbered. */
+  const controls = () => new Map([...Map.groupBy(root.querySelectorAll("a, button, summary, input, select, textarea"), label)]
+    .flatMap(([text, all]) => all.map((one, i) => [`${one.closest("details")?.dataset.name ?? ""} ${one.tagName === "SUMMARY" && one.parentNode.dataset.name || text} ${i}`, one])));
+  const before = [...controls()], focused = before.find(([, one]) => one === document.activeElement)?.[0];
+  const opened = before.filter(([, one]) => one.tagName === "SUMMARY" && one.parentNode.open);
+  draw();
+  const after = controls();
+  for (const [key] of opened) after.get(key)?.parentNode.setAttribute("open", "");
+  after.get(focused)?.focus({ preventScroll: true });
+}
+
 /**
  * A table that sorts by a click on a heading. Columns: {name, value: row => sortable, cell: row => content, number, wide}; one without `value` cannot be sorted.
  * `filter` adds a search field over the texts of all columns, and `controls` stand beside it. On a phone each row is a block.
- * `start` is the first step, shown while there are no rows.
+ * `start` is the first step, shown while there are no rows. The element's `update(rows)` keeps the filter, the order and the focus.
  */
 export function table(columns, rows, { filter, limit = 1000, controls, start } = {}) {
   let sorted = null, descending = false, wanted = "";
   const step = limit, body = h("tbody"), rest = h("span");
   const more = h("button", { type: "button", class: "small", click() { limit += step; draw(); } }, "Show more");
-  const note = h("p", { class: "muted", hidden: true }, rest, more);
+  const note = h("p", { class: "muted", hidden: true }, rest, more), hint = h("div", {}, start);
   const classes = (column) => [column.number && "n", column.wide && "wide", column.class].filter(Boolean).join(" ") || null;
   const draw = () => {
     const texts = (row) => columns.filter((column) => column.value && !column.number).map((column) => column.value(row) ?? "").join("\n").toLowerCase();
@@ -181,6 +222,7 @@ export function table(columns, rows, { filter, limit = 1000, controls, start } =
       });
     }
     note.hidden = shown.length <= limit;
+    hint.hidden = rows.length > 0;
     rest.textContent = `Showing ${count(limit)} of ${count(shown.length)}. `;
     body.replaceChildren(...shown.slice(0, limit).map((row) => h("tr", {}, columns.map((column) => h("td", { class: classes(column), "data-name": column.name }, (column.cell ?? column.value)(row) ?? "–")))));
     if (!shown.length) body.append(h("tr", {}, h("td", { colspan: columns.length, class: "muted" }, filter ? `No ${filter.replace("Filter ", "")} here.` : "Nothing here.")));
@@ -195,7 +237,11 @@ export function table(columns, rows, { filter, limit = 1000, controls, start } =
   }, column.name)));
   draw();
   const whole = h("div", { class: "scroll" }, h("table", { class: "blocks" }, h("thead", {}, h("tr", {}, heads)), body));
-  if (!filter) return h("div", {}, whole, note);
-  const field = h("input", { type: "search", placeholder: filter, "aria-label": filter, class: "grow", "data-search": true, input() { wanted = field.value.trim().toLowerCase(); draw(); } });
-  return h("div", {}, h("div", { class: "bar" }, field, controls), whole, note, !rows.length && start);
+  const field = filter && h("input", { type: "search", placeholder: filter, "aria-label": filter, class: "grow", "data-search": true, input() { wanted = field.value.trim().toLowerCase(); draw(); } });
+  const update = (current) => {
+    if (stringify(current) === stringify(rows)) return;
+    rows = current;
+    redraw(body, draw);
+  };
+  return Object.assign(h("div", {}, field && h("div", { class: "bar" }, field, controls), whole, note, start && hint), { update });
 }

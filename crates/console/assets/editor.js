@@ -12,6 +12,9 @@ const TOKENS = /(--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))|('(?:[^']|'')*(?:'|$))|(`[^`]*
 /** The unquoted words of a statement in upper case, without comments and strings. */
 export const words = (text) => [...text.matchAll(TOKENS)].flatMap((token) => token[5]?.toUpperCase() ?? []);
 
+/** The words, strings and symbols of a statement, as they are written. */
+export const tokens = (text) => [...text.matchAll(TOKENS)].filter(([all, comment]) => !comment && all.trim()).map(([all]) => all);
+
 /** Statements with the place where each begins. A semicolon in a text or a comment does not end a statement. */
 export function statements(text) {
   const all = [];
@@ -45,7 +48,8 @@ export function editor({ value = "", names, changed, run }) {
     input() { mark(null); offer(); changed?.(); }, scroll: () => align(), blur: () => setTimeout(close, 150), click: close, keydown,
   });
   text.value = value;
-  let offered = [], chosen = 0, wrong = null;
+  // Enter starts a line, unless the user has asked for the completions or has moved to one.
+  let offered = [], chosen = 0, isChoosing = false, wrong = null;
   const align = () => { back.scrollTop = text.scrollTop; back.scrollLeft = text.scrollLeft; };
   const draw = () => { back.replaceChildren(...coloured(text.value, wrong)); align(); };
   function mark(error) {
@@ -63,7 +67,7 @@ export function editor({ value = "", names, changed, run }) {
     const start = word.toUpperCase(), all = [...names(), ...WORDS.map((name) => ({ name, kind: "" }))];
     offered = all.filter(({ name }, i) => name.toUpperCase().startsWith(start) && name.toUpperCase() !== start && all.findIndex((one) => one.name === name) === i).slice(0, 12);
     if (!offered.length) return close();
-    chosen = 0;
+    [chosen, isChoosing] = [0, !!isAsked];
     const lines = before.split("\n"), style = getComputedStyle(text), line = parseFloat(style.lineHeight), probe = h("span", { class: "probe" }, "0".repeat(20));
     back.append(probe);
     const letter = probe.getBoundingClientRect().width / 20;
@@ -74,8 +78,8 @@ export function editor({ value = "", names, changed, run }) {
     show(word);
   }
   function show(word) {
-    choices.replaceChildren(...offered.map(({ name, kind }, i) => h("li", { id: `choice-${i}`, role: "option", "aria-selected": String(i === chosen), mousedown(event) { event.preventDefault(); take(i, word); } }, name, h("small", {}, kind))));
-    text.setAttribute("aria-activedescendant", `choice-${chosen}`);
+    choices.replaceChildren(...offered.map(({ name, kind }, i) => h("li", { id: `choice-${i}`, role: "option", "aria-selected": String(isChoosing && i === chosen), mousedown(event) { event.preventDefault(); take(i, word); } }, name, h("small", {}, kind))));
+    if (isChoosing) text.setAttribute("aria-activedescendant", `choice-${chosen}`); else text.removeAttribute("aria-activedescendant");
   }
   function take(i) {
     const at = text.selectionStart, word = /[A-Za-z_][\w.]*$/.exec(text.value.slice(0, at))?.[0] ?? "";
@@ -90,9 +94,11 @@ export function editor({ value = "", names, changed, run }) {
     if (choices.hidden) return;
     if (event.key === "ArrowDown" || event.key === "ArrowUp") {
       event.preventDefault();
-      chosen = (chosen + (event.key === "ArrowDown" ? 1 : offered.length - 1)) % offered.length;
+      if (isChoosing || event.key === "ArrowUp") chosen = (chosen + (event.key === "ArrowDown" ? 1 : offered.length - 1)) % offered.length;
+      isChoosing = true;
       show();
-    } else if (event.key === "Enter" || event.key === "Tab") { event.preventDefault(); take(chosen); }
+    } else if (event.key === "Enter" && isChoosing || event.key === "Tab" && !event.shiftKey) { event.preventDefault(); take(chosen); }
+    else if (["ArrowLeft", "ArrowRight", "Home", "End"].includes(event.key)) close();
     else if (event.key === "Escape") { event.preventDefault(); close(); }
   }
   draw();

@@ -1,5 +1,5 @@
 // Fields for the parameters of actions.
-import { check, h } from "./dom.js";
+import { check, h, ZONE } from "./dom.js";
 import { texts } from "./command.js";
 import { indent, number, parse, stringify } from "./json.js";
 
@@ -10,11 +10,21 @@ const lines = (text) => text.split("\n").map((line) => line.trim()).filter(Boole
 /** The local time as `datetime-local` wants it. */
 export const local = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60000).toISOString().slice(0, 19);
 
-/** `name=value` lines as an object. */
-export const pairs = (text) => Object.fromEntries(lines(text).map((line) => {
-  const at = line.indexOf("=");
-  return at < 0 ? [line, ""] : [line.slice(0, at).trim(), line.slice(at + 1).trim()];
-}));
+/** `name=value` lines as an object. Throws for a line that has no value, or that another line would replace. */
+export function pairs(text) {
+  const all = new Map();
+  for (const line of lines(text)) {
+    const at = line.indexOf("="), name = line.slice(0, at).trim();
+    if (at < 1) throw new Error(`Write “${line}” as name=value.`);
+    if (all.has(name)) throw new Error(`${name} is set twice; remove one of its lines.`);
+    all.set(name, line.slice(at + 1).trim());
+  }
+  return Object.fromEntries(all);
+}
+
+function objects(text) {
+  try { return parse(text); } catch { throw new Error("The list is not valid JSON; write it as [{…}, {…}]."); }
+}
 
 /** The input element of each kind of parameter, and the conversion of its text. */
 const KINDS = {
@@ -31,7 +41,7 @@ const KINDS = {
   texts: { rows: 3, placeholder: "one per line", write: (value) => texts(value).join("\n"), read: lines },
   map: { rows: 3, placeholder: "name=value, one per line", write: (value) => texts(value).join("\n"), read: pairs },
   document: { rows: 10 },
-  objects: { rows: 4, placeholder: "[{…}]", write: (value) => value ? indent(stringify(value)) : "", read: parse },
+  objects: { rows: 4, placeholder: "[{…}]", write: (value) => value ? indent(stringify(value)) : "", read: objects },
 };
 
 function choice(common, values, value, none = "–") {
@@ -51,7 +61,8 @@ function area(common, kind, value, rows) {
  * `units` of a number are [factor, name]; the factor -1 stands for no limit.
  */
 export function field(parameter, own = {}) {
-  const id = `field-${parameter.name}`, title = own.label ?? words(parameter.name), said = own.doc ?? parameter.doc;
+  const id = `field-${parameter.name}`, title = own.label ?? words(parameter.name), isTime = parameter.kind === "time";
+  const said = own.doc ?? (isTime ? `In the time zone ${ZONE}.` : parameter.doc);
   const doc = h("small", { id: `${id}-doc` }, said === title ? "" : marked(said));
   if (parameter.kind === "flag") {
     const { box, element } = check(title, { id, checked: !!own.value, "aria-describedby": doc.id });
@@ -68,6 +79,7 @@ export function field(parameter, own = {}) {
     if (unit) return number(String(BigInt(String(number(control.value))) * BigInt(unit.value)));
     return values || !kind.read ? control.value : kind.read(control.value);
   };
-  const optional = !parameter.required && h("span", { class: "muted" }, " optional");
+  // A field that is hidden at first appears when another choice needs it.
+  const optional = !parameter.required && !own.hidden && !isTime && h("span", { class: "muted" }, " optional");
   return { element: h("div", { class: own.half ? "field half" : "field", hidden: !!own.hidden }, h("label", { for: id }, title, optional), unit ? h("div", { class: "quantity" }, control, unit) : control, doc), control, value };
 }

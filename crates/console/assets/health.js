@@ -1,5 +1,5 @@
 // What is wrong with a cluster: first the causes, then the topics that they affect.
-import { count, h, many } from "./dom.js";
+import { count, h, inWords, many } from "./dom.js";
 import { conditions, sentence } from "./live.js";
 import { topicLink } from "./names.js";
 
@@ -55,7 +55,7 @@ function doubts(map) {
   const { quorum_error, hidden_topics, nodes, lost_majority, unknown_min_isr, acls_hide_topics, not_responding } = map;
   const unknown = nodes.filter((node) => node.state === "unknown");
   return [
-    quorum_error && `The state of the controllers is unknown: ${quorum_error}.`,
+    quorum_error && `The state of the controllers is unknown: ${inWords(quorum_error)}.`,
     unknown.length && `${subject(unknown)} in an unknown state.`,
     not_responding.length && `${subject(not_responding.map((id) => ({ id })))} not fenced, but did not respond.`,
     lost_majority && "More partitions may be affected.",

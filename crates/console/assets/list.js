@@ -1,5 +1,7 @@
-// A list that the server filters, sorts and cuts into pages. The address of the page has the filter and the order.
-import { api, count, failed, h } from "./dom.js";
+// A list that the server filters, sorts and cuts into pages, and that stays up to date. The address of the page has the filter and the order.
+import { api, count, failed, h, inWords, redraw, shownPage } from "./dom.js";
+import { stringify } from "./json.js";
+import { keepFresh, poll } from "./live.js";
 
 /**
  * Columns: {name, cell: row => content, sort: key of the server, number, wide, class}.
@@ -10,7 +12,9 @@ import { api, count, failed, h } from "./dom.js";
 export function list(columns, { address, rows, noun, later, extra = () => ({}), implied = () => ({}), controls = [], first = "name", size = 100, start }) {
   const url = new URL(location), given = (name) => url.searchParams.get(name) ?? "";
   let [sort, descending, skip, run] = [given("sort") || first, given("descending") === "1", Number(given("skip")) || 0, 0];
-  const body = h("tbody"), state = h("p", { class: "muted", role: "status" });
+  // The address with all columns, and the last result.
+  let source, drawn;
+  const { signal } = shownPage, body = h("tbody"), state = h("p", { class: "muted", role: "status" });
   const classes = (column) => [column.number && "n", column.wide && "wide", column.class].filter(Boolean).join(" ") || null;
   const filter = h("input", { type: "search", value: given("contains"), placeholder: `Filter ${noun}`, "aria-label": `Filter ${noun}`, class: "grow", "data-search": true });
   const heads = columns.map((column) => h("th", { class: classes(column), scope: "col" }, column.sort ? h("button", { type: "button", click() {
@@ -23,11 +27,16 @@ export function list(columns, { address, rows, noun, later, extra = () => ({}), 
   const pager = h("div", { class: "bar pager" }, state, back, next);
 
   const hint = h("div", { hidden: true }, start);
-  const warning = h("p", { class: "notice warn", hidden: true }), trouble = h("div", { class: "trouble" });
+  const warning = h("p", { class: "notice warn", hidden: true });
+  const trouble = keepFresh(async () => {
+    const mine = run, found = await poll(source);
+    if (mine === run && stringify(found) !== drawn) redraw(body, () => draw(found));
+  });
   const draw = (found) => {
+    drawn = stringify(found);
     trouble.replaceChildren();
     warning.hidden = !found.warning;
-    warning.textContent = found.warning ?? "";
+    warning.textContent = inWords(found.warning ?? "");
     hint.hidden = found.total > 0 || filter.value !== "";
     const shown = found[rows];
     body.replaceChildren(...shown.map((row) => h("tr", {}, columns.map((column) => h("td", { class: classes(column), "data-name": column.name }, column.cell(row) ?? "–")))));
@@ -38,20 +47,21 @@ export function list(columns, { address, rows, noun, later, extra = () => ({}), 
     next.disabled = skip + size >= found.total;
   };
   async function load() {
+    if (signal.aborted) return;
     const mine = ++run, wanted = { ...extra(), contains: filter.value.trim(), sort: sort === first ? "" : sort, descending: descending ? "1" : "", skip: skip || "" };
     const query = new URLSearchParams(Object.entries(wanted).filter(([, value]) => value !== "" && value !== false));
     history.replaceState(null, "", location.pathname + (query.size ? "?" + query : ""));
     document.dispatchEvent(new Event("address"));
     heads.forEach((head, i) => columns[i].sort === sort ? head.setAttribute("aria-sort", descending ? "descending" : "ascending") : head.removeAttribute("aria-sort"));
     for (const [name, value] of Object.entries({ ...implied(filter.value.trim()), limit: size })) query.set(name, value);
+    source = `${address}?${query}${[later ?? []].flat().map((name) => `&${name}=1`).join("")}`;
     try {
       const found = await api(`${address}?${query}`);
       if (mine !== run) return;
       draw(found);
       if (!later) return;
-      for (const name of [later].flat()) query.set(name, "1");
-      const whole = await api(`${address}?${query}`);
-      if (mine === run) draw(whole);
+      const whole = await api(source);
+      if (mine === run) redraw(body, () => draw(whole));
     } catch (error) {
       if (mine === run) trouble.replaceChildren(failed(error));
     }

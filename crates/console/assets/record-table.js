@@ -21,6 +21,10 @@ function fieldsOf(node, prefix = VALUE, depth = 1, fields = new Map()) {
   return fields;
 }
 
+/** The JSON pointer of a column's field. */
+const pointerOf = (column) => [...column.matchAll(/\.(\w+|"(?:[^"\\]|\\.)*")/g)]
+  .map(([, name]) => `/${(syntax(name)?.text?.startsWith('"') ? JSON.parse(name) : name).replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
+
 function summary(part) {
   if (part == null) return h("span", { class: "muted" }, "null");
   if (part.text == null) return part.number ? [part.number, h("span", { class: "muted" }, ` 0x${part.hex}`)] : `0x${part.hex}`;
@@ -47,8 +51,11 @@ function schemaLabels(topic) {
   };
 }
 
-/** `detail(record, schemaLabel)` is the content of an opened record. The chosen columns are the parameters `column` of the page's address. */
-export function recordTable(topic, detail) {
+/**
+ * `detail(record, schemaLabel)` is the content of an opened record. The chosen columns are the parameters `column` of the page's address.
+ * `laidOut(fields)` gets the JSON pointers of the fields that are columns.
+ */
+export function recordTable(topic, detail, laidOut) {
   const head = h("tr"), body = h("tbody"), choices = h("div"), schemas = h("div", { class: "schemas muted" }), title = h("summary", {}, "Columns");
   const schemaLabel = schemaLabels(topic), listedSchemas = new Set(), depths = new Map(), boxes = new Map();
   let chosen = new URL(location).searchParams.getAll("column"), columns = [], entries = [];
@@ -64,7 +71,7 @@ export function recordTable(topic, detail) {
   }
 
   function drawRow({ record, fields, row, open, more }) {
-    const whole = (colspan) => h("td", { class: "whole", colspan }, h("div", {}, record.value == null ? pill("tombstone") : [record.value.schema_error && [pill("not decoded", "bad"), " "], summary(record.value)]));
+    const whole = (colspan) => h("td", { class: "whole", colspan }, h("div", {}, record.value == null ? pill("tombstone") : [record.value.schema_error && [pill("not decoded", "bad"), " "], record.value.size && [pill("truncated"), " "], summary(record.value)]));
     const field = (node) => h("td", { class: /^[-\d]/.test(node?.text) ? "exact" : node?.entries ? "cut nested" : "cut" }, node && inline(node));
     row.replaceChildren(h("td", { class: "fit" }, open), h("td", { class: "wide fit muted" }, time(record.timestamp)), h("td", { class: "cut fit" }, summary(record.key)),
       ...(fields.size ? columns.map((column) => column === VALUE ? whole() : field(fields.get(column)?.node)) : [whole(columns.length)]),
@@ -88,6 +95,7 @@ export function recordTable(topic, detail) {
     const th = (name, kind) => h("th", { scope: "col", class: kind }, name);
     head.replaceChildren(th("Offset"), th("Time", "wide"), th("Key"), ...columns.map((column) => th(nameOf(column), column !== VALUE && "t-name")), th("Size", "n wide"));
     (before === String(columns) ? added : entries).forEach(drawRow);
+    laidOut(columns.map(pointerOf).filter(Boolean));
   }
 
   function entry(record) {
@@ -118,7 +126,7 @@ export function recordTable(topic, detail) {
       h("div", { class: "scroll record-list" }, h("table", { class: "records" }, h("thead", {}, head), body))),
     parameters: () => chosen.map((column) => ["column", column]),
     redrawDetails: () => entries.forEach((one) => one.drawDetail()),
-    clear() { entries = []; listedSchemas.clear(); schemas.replaceChildren(); body.replaceChildren(); },
+    clear() { entries = []; listedSchemas.clear(); schemas.replaceChildren(); body.replaceChildren(); layOut([]); },
     /** Adds rows at the end or on top, and keeps the first `limit` rows. */
     add(records, { onTop, limit = Infinity } = {}) {
       const added = records.map(entry);

@@ -1,9 +1,8 @@
 // The tab with the records of a topic: browse, search, follow, save.
-import { about, api, bytes, count, failed, h, home, path, say, time } from "./dom.js";
+import { about, api, bytes, count, failed, h, home, may, path, say, time, ZONE } from "./dom.js";
 import { jsonView } from "./highlight.js";
-import { syntax } from "./json.js";
+import { parse, syntax } from "./json.js";
 import { recordTable } from "./record-table.js";
-import { again } from "./write.js";
 export { writeTab } from "./write.js";
 
 const VIEWS = { auto: "Auto", text: "Text", json: "JSON", hex: "Hex" };
@@ -53,11 +52,16 @@ async function copy(text) {
 
 const at = (record) => `partition=${record.partition}&from=offset&offset=${record.offset}&limit=1`;
 
+/** Says that only the beginning of a key, value or header is shown, and links to all of it. */
+export const truncation = (topic, record, part) => part?.size
+  && h("span", { class: "truncated" }, `truncated from ${bytes(part.size)}; `, h("a", { href: `/api${path("topics", topic, "records")}?${at(record)}&whole=1` }, "full record"));
+
 /** The complete record as one line of JSON. */
 async function lineOf(topic, record) {
   const response = await fetch(`${home}/api${path("topics", topic, "records", "file")}?${at(record)}`);
   const text = await response.text();
-  if (!response.ok) throw new Error(text);
+  if (!response.ok) throw new Error(JSON.parse(text).error);
+  if (String(parse(text || "{}").offset) !== String(record.offset)) throw new Error("The record no longer exists.");
   return text.trim();
 }
 
@@ -67,7 +71,7 @@ const command = async (topic, record) => `ottla produce ${topic} --json${address
 
 function detail(topic, record, view, schemaLabel) {
   const block = (name, part) => [
-    h("h2", { class: "muted" }, name, schemaLabel(name, part), part?.size && h("span", {}, `truncated from ${bytes(part.size)}; `, h("a", { href: `/api${path("topics", topic, "records")}?${at(record)}&whole=1` }, "full record"))),
+    h("h2", { class: "muted" }, name, schemaLabel(name, part), truncation(topic, record, part)),
     part?.message && h("p", { class: "muted" }, `Message: ${part.message}`),
     part?.branches && h("p", { class: "muted" }, `Union branches: ${Object.entries(part.branches).map(([pointer, type]) => `${pointer} ${type}`).join(", ")}`),
     part?.schema_error && h("p", { class: "bad" }, `Not decoded: ${part.schema_error}`),
@@ -76,12 +80,12 @@ function detail(topic, record, view, schemaLabel) {
   const attempt = (work) => async () => { try { await work(); } catch (error) { say(error.message); } };
   return h("div", {},
     block("Key", record.key), block("Value", record.value),
-    record.headers.length > 0 && [h("h2", { class: "muted" }, "Headers"), h("pre", { class: "panel" }, record.headers.map((header) => `${header.name}: ${header.value == null ? "null" : header.value.text != null ? header.value.text : "0x" + header.value.hex}`).join("\n"))],
+    record.headers.length > 0 && [h("h2", { class: "muted" }, "Headers"), h("pre", { class: "panel" }, record.headers.map(({ name, value }, i) => [i > 0 && "\n", `${name}: ${value == null ? "null" : value.text ?? `0x${value.hex}`}`, value?.size && ["… ", truncation(topic, record, value)]]))],
     h("div", { class: "bar" },
       h("button", { type: "button", click: attempt(async () => copy(await command(topic, record))) }, "Copy as command"),
       h("button", { type: "button", click: attempt(async () => copy(await lineOf(topic, record))) }, "Copy as JSON"),
-      h("a", { href: path("topics", topic, "write"), click: () => again(topic, record) }, "Write a similar record"),
-      h("span", { class: "muted" }, `${record.timestamp_type} ${time(record.timestamp)} · ${bytes(record.size)}`)));
+      may("produce_records", { topic }) && h("a", { href: `${path("topics", topic, "write")}?like=${record.partition}:${record.offset}` }, "Write a similar record"),
+      h("span", { class: "muted" }, `${record.timestamp_type} ${time(record.timestamp)} ${ZONE} · ${bytes(record.size)}`)));
 }
 
 /** Records that the search has left out. */
@@ -105,16 +109,23 @@ export async function recordsTab(topic, partitions) {
   const where = h("input", { type: "search", value: given("where"), placeholder: "value.customer.city = 'Rome' AND offset > 100" });
   const view = h("select", { change: () => list.redrawDetails() },
     Object.entries(VIEWS).map(([value, label]) => option(value, label)));
-  const offsetField = field("Offset", offset), timeField = field("Time", since);
+  const offsetField = field("Offset", offset), timeField = field(`Time in ${ZONE}`, since);
   const adapt = () => { offsetField.hidden = from.value !== "offset"; timeField.hidden = from.value !== "time"; };
   from.addEventListener("change", adapt);
   adapt();
-  const list = recordTable(topic, (record, schemaLabel) => detail(topic, record, view.value, schemaLabel));
+  const files = ["jsonl", "csv"].map((format) => h("a", { download: true, "data-format": format }, format === "csv" ? "CSV" : "JSON lines"));
+  // The search whose results the table shows.
+  let searched = new URLSearchParams();
+  /** The files have all results of the search, and the CSV file has the columns of the table. */
+  const linkFiles = (fields) => files.forEach((file) => {
+    const { format } = file.dataset, columns = format === "csv" ? fields.map((pointer) => ["field", pointer]) : [];
+    file.href = `${home}/api${path("topics", topic, "records", "file")}?${new URLSearchParams([...searched, ["format", format], ...columns])}`;
+  });
+  const list = recordTable(topic, (record, schemaLabel) => detail(topic, record, view.value, schemaLabel), linkFiles);
   const lost = h("div", { class: "lost" }), state = h("p", { class: "muted", role: "status" }), meter = h("progress", { max: 1, hidden: true, "aria-label": "Search progress" });
   const more = h("button", { type: "button", hidden: true, click: () => search(true) }, "More");
   const stop = h("button", { type: "button", hidden: true, click: () => { running++; ended(); } }, "Stop");
   const follow = h("button", { type: "button", "aria-pressed": "false", click: () => follow.getAttribute("aria-pressed") === "true" ? (running++, ended()) : followOn() }, "Follow");
-  const files = ["jsonl", "csv"].map((format) => h("a", { download: true, "data-format": format }, format === "csv" ? "CSV" : "JSON lines"));
   let next = null, ends = {}, topicId = "", total = 0, scanned = 0, running = 0, found = "", isLeft = false;
 
   const parameters = () => {
@@ -151,17 +162,17 @@ export async function recordsTab(topic, partitions) {
   /** Where following begins. A partition without a leader begins at the end that it has when it returns. */
   const endsOf = (page) => ({ ...Object.fromEntries(page.unread_partitions.map((index) => [index, Number.MAX_SAFE_INTEGER])), ...page.end_offsets });
 
-  /** Reads on step by step, and shows what each step finds, until there are enough records. */
+  /** Reads on step by step, and shows what each step finds, until there are enough records. Returns true if it got that far. */
   async function search(isNext) {
-    const run = ++running, wanted = (isNext ? total : 0) + WANTED, base = parameters();
+    const run = ++running, wanted = (isNext ? total : 0) + WANTED;
     if (!isNext) {
-      const address = new URLSearchParams([...base, ...list.parameters()]);
+      searched = parameters();
+      const address = new URLSearchParams([...searched, ...list.parameters()]);
       history.replaceState(null, "", location.pathname + (address.size ? "?" + address : ""));
       document.dispatchEvent(new Event("address"));
       [next, total, scanned] = [null, 0, 0];
       list.clear();
       lost.replaceChildren();
-      files.forEach((file) => { file.href = `${home}/api${path("topics", topic, "records", "file")}?${new URLSearchParams([...base, ["format", file.dataset.format]])}`; });
     }
     where.removeAttribute("aria-invalid");
     more.hidden = true;
@@ -169,7 +180,7 @@ export async function recordsTab(topic, partitions) {
     state.textContent = "Reading…";
     try {
       do {
-        const step = new URLSearchParams(base);
+        const step = new URLSearchParams(searched);
         step.set("limit", wanted - total);
         step.set("within", STEP);
         if (next) Object.entries({ place: next, topic_id: topicId }).forEach(([name, value]) => step.set(name, value));
@@ -186,6 +197,7 @@ export async function recordsTab(topic, partitions) {
         state.textContent = `Searching… ${found}`;
       } while (next && total < wanted);
       ended();
+      return true;
     } catch (error) {
       if (isOver(run)) return;
       ended();
@@ -196,6 +208,8 @@ export async function recordsTab(topic, partitions) {
 
   /** Shows new records as they come, the newest first. */
   async function followOn() {
+    // The rows of another search do not belong among the new ones.
+    if (String(parameters()) !== String(searched) && !await search(false)) return;
     const run = ++running;
     ended();
     follow.setAttribute("aria-pressed", "true");
@@ -209,7 +223,7 @@ export async function recordsTab(topic, partitions) {
           [ends, topicId] = [endsOf(first), first.topic_id];
         }
         const place = Object.entries(ends).map(([index, end]) => `${index}:${end}`).join(",");
-        const step = parameters();
+        const step = new URLSearchParams(searched);
         ["offset", "time"].forEach((name) => step.delete(name));
         Object.entries({ from: "earliest", place, topic_id: topicId, limit: 500, within: STEP }).forEach(([name, value]) => step.set(name, value));
         const page = await read(step);
@@ -231,7 +245,7 @@ export async function recordsTab(topic, partitions) {
   }
 
   const form = h("form", { class: "bar", submit(event) { event.preventDefault(); search(false); } },
-    field("Start", from), offsetField, timeField, field("Partition", partition), field("Key", key), field("Contains", q, true), field("View", view), h("div", { class: "break" }), field("Where", where, true), h("button", { class: "main" }, "Search"), stop, follow);
+    field("Start", from), offsetField, timeField, field("Partition", partition), field("Key", key), field("Contains", q, true), field("View", view), h("div", { class: "break" }), field("Where (times without an offset are UTC)", where, true), h("button", { class: "main" }, "Search"), stop, follow);
   search(false);
-  return h("div", {}, form, lost, list.element, meter, state, h("div", { class: "bar" }, more, h("span", { class: "muted" }, "Save search results: ", files[0], " · ", files[1])));
+  return h("div", {}, form, lost, list.element, meter, state, h("div", { class: "bar" }, more, h("span", { class: "muted" }, "Save all search results: ", files[0], " · ", files[1])));
 }

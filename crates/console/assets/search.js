@@ -1,5 +1,5 @@
 // The dialog that finds topics, groups, schemas, connectors, queries and pages by name.
-import { api, count, h, may, path } from "./dom.js";
+import { api, count, h, inWords, may, path } from "./dom.js";
 import { isInternal, label } from "./names.js";
 import { PAGES } from "./pages.js";
 
@@ -52,7 +52,7 @@ function gaps(results) {
   const reasons = (field, words) => {
     const kinds = Object.keys(KINDS).filter((kind) => results[kind]?.[field]);
     return [...Map.groupBy(kinds, (kind) => results[kind][field])].map(([reason, all]) =>
-      h("p", {}, h("b", {}, `${words} ${all.join(", ")}:`), " ", reason));
+      h("p", {}, h("b", {}, `${words} ${all.join(", ")}:`), " ", inWords(reason)));
   };
   return [...reasons("not_searched", "Could not search"), ...reasons("warning", "There may be more")];
 }

@@ -90,7 +90,9 @@ const distinct = (rows, ...columns) => new Set(rows.map((row) => columns.map(({ 
 
 /** A time, or a text that identifies the rows. Otherwise a number before the last one, such as a year in GROUP BY. */
 function likelyLabels(columns, rows) {
-  const text = columns.find((column) => !isNumeric(column)), [key, more] = columns.filter(isNumeric);
+  // The key of a materialized view repeats its other columns as JSON.
+  const others = columns.filter((column) => !isNumeric(column)), text = others.find((column) => column.name !== "ROWKEY") ?? others[0];
+  const [key, more] = columns.filter(isNumeric);
   const texts = text ? distinct(rows, text) : 0, isKey = more && texts < rows.length && (key.at === 0 || texts > 1);
   return columns.find(isTime) ?? (isKey ? key : text ?? key);
 }
@@ -117,10 +119,10 @@ function pointsOf(rows, by, values, split, isBar) {
 }
 
 /**
- * The chart and its controls, or null if no column is numeric. `columns` are {name, type, at}, and `rows` are arrays of syntax nodes, which the
- * caller limits. Call `update(total, isIncomplete)` after changing them. With `showsLatest`, a bar chart omits the first rows instead of the last.
+ * The chart and its controls, or null if no column is numeric. `columns` are {name, type, at}. `update(rows, total, note)` takes
+ * arrays of syntax nodes, which the caller limits. With `showsLatest`, a bar chart omits the first rows instead of the last.
  */
-export function resultChart(columns, rows, showsLatest) {
+export function resultChart(columns, showsLatest) {
   const numeric = columns.filter(isNumeric);
   if (!numeric.length) return null;
   // The controls that the user has set. The others follow the rows.
@@ -134,7 +136,7 @@ export function resultChart(columns, rows, showsLatest) {
   const choices = [h("label", { hidden: true }, "Labels", labels), h("label", { hidden: true }, "Series by", splits),
     h("div", { hidden: true, class: "buttons values", role: "group", "aria-label": "Values" }, values.map((one) => one.element))];
   const picture = svg("svg", { role: "img" }), caption = h("figcaption"), figure = h("figure", { class: "chart result", hidden: true }, caption, picture);
-  let total = 0, isIncomplete = false, width = 0;
+  let rows = [], total = 0, note, width = 0;
 
   function draw() {
     for (const element of [figure, ...choices]) element.hidden = kind.value === "None";
@@ -151,7 +153,7 @@ export function resultChart(columns, rows, showsLatest) {
     const chosen = !isBar ? rows : showsLatest ? rows.slice(-MAX_BARS) : rows.slice(0, MAX_BARS);
     const [all, series] = pointsOf(chosen, by, of, split, isBar), points = all.filter((point) => Number.isFinite(point.value) && Number.isFinite(point.at));
     const notes = [
-      isIncomplete && "The result is incomplete.",
+      note,
       chosen.length < total && `Showing the ${showsLatest ? "last" : "first"} ${count(chosen.length)} of ${many(total, "row")}.`,
       series.length > MAX_SERIES && `Showing ${MAX_SERIES} of ${count(series.length)} series.`,
       points.length < all.length && `Omitted ${many(all.length - points.length, "null or non-finite value")}.`,
@@ -167,5 +169,5 @@ export function resultChart(columns, rows, showsLatest) {
   }
   new ResizeObserver(() => picture.clientWidth !== width && requestAnimationFrame(draw)).observe(figure);
   const element = h("div", {}, h("div", { class: "bar chart-options" }, h("label", {}, "Chart", kind), choices), figure);
-  return { element, update(...state) { [total, isIncomplete] = state; draw(); } };
+  return { element, update(...state) { [rows, total, note] = state; draw(); } };
 }

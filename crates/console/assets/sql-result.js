@@ -1,5 +1,5 @@
 // The result of SELECT or PRINT: its rows as they arrive, progress, warnings, and whether it is complete.
-import { ApiError, count, h, home, many } from "./dom.js";
+import { ApiError, count, h, home, many, NO_RESPONSE } from "./dom.js";
 import { words } from "./editor.js";
 import { inline } from "./highlight.js";
 import { syntax } from "./json.js";
@@ -39,7 +39,8 @@ function warn(list, text) {
 }
 
 async function open(body, signal) {
-  const response = await fetch(home + "/api/sql/rows", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal });
+  const response = await fetch(home + "/api/sql/rows", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal })
+    .catch(() => { throw new ApiError(NO_RESPONSE, 0); });
   if (!response.ok) throw new ApiError((await response.json().catch(() => ({}))).error ?? response.statusText, response.status);
   return lines(response);
 }
@@ -52,8 +53,21 @@ export async function columnsOf(topic) {
   return columnsIn(parsed(value));
 }
 
-/** Runs a query and shows it in `place`; `signal` ends it. Returns false for a canceled pull query, and throws if the query fails. */
-export async function queryResult(statement, set, signal, place) {
+/** The current rows of a table, from its changes. A change whose other columns are all null deletes its row. */
+function currentRows(changes, keys) {
+  const rows = new Map();
+  for (const row of changes) {
+    const key = keys.map((at) => row[at]?.text).join("\n");
+    if (row.length > keys.length && row.every((node, at) => keys.includes(at) || node.text === "null")) rows.delete(key); else rows.set(key, row);
+  }
+  return [...rows.values()];
+}
+
+/**
+ * Runs a query with the arguments of `session`, and shows it in `place`; `signal` ends it. If its rows are the changes of a table, `keys` are the
+ * names of the key columns. Returns false for a canceled pull query, and throws if the query fails.
+ */
+export async function queryResult(statement, session, keys, signal, place) {
   const text = words(statement).join(" "), isPrint = text.startsWith("PRINT"), isPull = !isPrint && !/\bEMIT (CHANGES|FINAL)\b/.test(text);
   const head = h("tr"), body = h("tbody"), warnings = h("div"), status = h("p", { class: "muted", role: "status" }, "Waiting for rows…");
   const progress = h("progress", { "aria-label": "Records read", hidden: true }), stopping = new AbortController();
@@ -63,14 +77,18 @@ export async function queryResult(statement, set, signal, place) {
   place.replaceChildren(warnings, h("div", { class: "bar outcome" }, status, stop), progress, table);
 
   const rows = [], file = download();
-  let total = 0, names = [], counts, chart, awaitsSummary = false, state = "running", shown;
+  let total = 0, names = [], counts, chart, keyColumns, awaitsSummary = false, state = "running", shown;
   function refresh() {
     const omitted = total > MAX_ROWS ? `, showing the ${isPull ? "first" : "last"} ${count(MAX_ROWS)}` : "";
-    const records = counts ? ` (${many(counts.recordsRead, "record")} read, ${count(counts.recordsSkipped)} skipped)` : "";
+    // The server does not count the records of a query that its limit ends early.
+    const records = counts && (counts.recordsRead || !total) ? ` (${many(counts.recordsRead, "record")} read, ${count(counts.recordsSkipped)} skipped)` : "";
     const line = `${many(total, "row")}${omitted}, ${state === "running" && counts?.phase || state}${records}`;
     if (line === shown) return;
     status.textContent = shown = line;
-    chart?.update(total, isPull && state !== "finished");
+    const charted = keyColumns ? currentRows(rows, keyColumns) : rows;
+    const isIncomplete = keyColumns ? total > MAX_ROWS : isPull && state !== "finished", showsChanges = !isPull && keys && !keyColumns;
+    chart?.update(charted, keyColumns ? charted.length : total,
+      isIncomplete ? "The result is incomplete." : showsChanges && `Every change is drawn; select ${keys.join(" and ")} to draw the current rows.`);
   }
   function addRow(line) {
     if (!isPrint) file.add(line);
@@ -93,7 +111,8 @@ export async function queryResult(statement, set, signal, place) {
       head.replaceChildren(...columns.map(({ name, type }) => h("th", { scope: "col" }, name, h("small", {}, ` ${type}`))));
       // ksqlDB neither announces nor sends a summary.
       awaitsSummary = isPull && item.summary === true;
-      chart = resultChart(columns, rows, !isPull);
+      if (!isPull && keys?.every((key) => names.includes(key))) keyColumns = keys.map((key) => names.indexOf(key));
+      chart = resultChart(columns, !isPull);
       if (chart) table.before(chart.element);
     } else if (item.progress) {
       counts = item.progress;
@@ -103,7 +122,7 @@ export async function queryResult(statement, set, signal, place) {
 
   const timer = setInterval(refresh, REFRESH_MS);
   try {
-    for await (const line of await open({ statement, set, progress: true }, stopping.signal)) {
+    for await (const line of await open({ statement, ...session, progress: true }, stopping.signal)) {
       if (isPrint ? !line.startsWith('{"@type":"generic_error"') : line.startsWith("[")) addRow(line);
       else handle(parsed(line));
     }
@@ -112,7 +131,11 @@ export async function queryResult(statement, set, signal, place) {
     const limit = Number([...statement.matchAll(/\bLIMIT\s+(\d+)/gi)].at(-1)?.[1] ?? Infinity);
     state = isPull || total >= limit ? "finished" : "ended by the server";
   } catch (error) {
-    if (!stopping.signal.aborted) throw error;
+    if (!stopping.signal.aborted) {
+      state = "failed";
+      refresh();
+      throw error;
+    }
     state = isPull ? "canceled" : "stopped";
     if (isPull) warn(warnings, "The query was canceled, so the result is incomplete.");
   } finally {

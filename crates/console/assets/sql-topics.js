@@ -23,5 +23,5 @@ export function topicList(select, learn) {
     { name: "Topic", sort: "name", cell: ({ name }) => link(path("topics", name), name), class: "name" },
     { name: "Columns", cell: columns, class: "columns" },
     { name: "Actions", cell: ({ name }) => h("button", { type: "button", class: "small", "aria-label": `Query ${name}`, click: () => select(firstRows(name)) }, "Query") },
-  ], { address: "/topics", rows: "topics", noun: "topics", size: 10, implied: (filter) => filter.startsWith("_") ? {} : { hide_underscore: 1 } }).element;
+  ], { address: "/topics", rows: "topics", noun: "topics", size: 10, implied: (filter) => filter.startsWith("_") ? {} : { hide_underscore: 1 } });
 }

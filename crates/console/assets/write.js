@@ -1,48 +1,80 @@
 // The tab that writes records: text, bytes, or JSON for a schema, with a form for its fields.
 import { csvImport } from "./csv-import.js";
-import { api, empty, failed, h, may, path, say } from "./dom.js";
-import { form } from "./form.js";
+import { api, check, empty, failed, h, may, path, post, say } from "./dom.js";
+import { filledForm, form } from "./form.js";
+import { headerFields, hexOf } from "./headers.js";
+import { recordFile } from "./record-file.js";
 
-/** A record to begin with, chosen in the tab with records. */
-let example = null;
-export function again(topic, record) { example = { topic, record }; }
+/** Forms with input that has not been sent, by the address of their page. They are shown again when the user returns. */
+const drafts = new Map();
+const MAX_DRAFTS = 20;
 
 const option = (value, label) => h("option", { value }, label);
+const isDecoded = (part) => part?.text != null && (part.schema_id ?? part.schema_guid) != null && !part.schema_error;
 
-/** Key or value: its format, and the input element for the format. */
-function part(name, schema, given, isRequired) {
-  const area = h(isRequired ? "textarea" : "input", { placeholder: isRequired ? null : "none", "data-path": name, "aria-label": name === "key" ? "Key" : "Value" });
-  const json = h("textarea", { "data-path": name, "aria-label": `${name === "key" ? "Key" : "Value"} as JSON` });
+/** The format and the text in which a key or value is edited without a change of its bytes. */
+function editable(given, schema, isMultiline) {
+  if (!given) return { format: schema?.form ? "form" : "text", text: "" };
+  if (isDecoded(given)) {
+    const isLatest = schema?.form && (given.schema_id ?? schema.id) === schema.id;
+    if (!isLatest && given.schema_id == null) throw new Error("The record's schema has only a GUID, and the topic has no subject; use “Copy as command” instead.");
+    return { format: isLatest ? "json" : "own", text: given.text_with_branches ?? given.text };
+  }
+  if (given.hex != null) return { format: "hex", text: given.hex };
+  // An input element removes line breaks, and a text area turns them all into line feeds.
+  const breaks = new Set(given.text.match(/\r\n?|\n/g));
+  if (breaks.size > (isMultiline ? 1 : 0) || breaks.has("\r")) return { format: "hex", text: hexOf(given.text) };
+  return { format: "text", text: given.text, hasCrlf: breaks.has("\r\n") };
+}
+
+/** Key or value: its format, and the control for the format. All formats but the form share one text. */
+function part(name, schema, given) {
+  const isValue = name === "value", title = isValue ? "Value" : "Key", start = editable(given, schema, isValue);
+  // An empty field means no key, unless the record to begin with has an empty one.
+  const isOptional = !isValue && !(given && start.text === "");
+  const area = h(isValue ? "textarea" : "input", { placeholder: isOptional ? "none" : "empty", "data-path": name, "aria-label": title });
+  area.value = start.text;
   const messages = schema?.messages ?? [];
-  const message = h("select", { "aria-label": `Message type of the ${name}`, change() { drawn = formOfMessage(); draw(); } }, messages.map((one) => option(one.name, one.name)));
+  const message = h("select", { "aria-label": `Message type of the ${name}`, change: () => draw() }, messages.map((one) => option(one.name, one.name)));
   // A message that the latest schema lacks stays selected, so that the server refuses it.
   if (given?.message && !messages.some((one) => one.name === given.message)) message.append(option(given.message, given.message));
   if (given?.message) message.value = given.message;
-  const formOfMessage = () => schema?.form && form(messages[message.selectedIndex]?.form ?? schema.form, name);
-  let drawn = formOfMessage();
-  const kinds = [["text", "Text"], ["hex", "Hexadecimal"], ...(schema?.form ? [["json", "JSON with schema"], ["form", "Form"]] : [])];
+  const kinds = [["text", "Text"], ["hex", "Hexadecimal"], ...schema?.form ? [["json", "JSON with schema"], ["form", "Form"]] : [],
+    ...start.format === "own" ? [["own", `JSON with schema ID ${given.schema_id}`]] : []];
   const kind = h("select", { "aria-label": `Format of the ${name}`, change: () => draw() }, kinds.map(([value, label]) => option(value, label)));
-  const control = h("div");
-  const draw = () => {
-    // The content of the form becomes JSON.
-    if (kind.value === "json" && !json.value && drawn) json.value = drawn.text() ?? "";
-    message.hidden = message.length < 2 || !["json", "form"].includes(kind.value);
-    control.replaceChildren({ text: area, hex: area, json, form: drawn?.element }[kind.value]);
-  };
-  kind.value = schema?.form ? "form" : "text";
-  if (given?.hex != null) { kind.value = "hex"; area.value = given.hex; }
-  else if (given?.text != null && (given.schema_id ?? given.schema_guid) != null && schema?.form) { kind.value = "json"; json.value = given.text_with_branches ?? given.text; }
-  else if (given?.text != null) { kind.value = "text"; area.value = given.text; }
+  const problem = h("div"), control = h("div", { input() { isEdited = true; problem.replaceChildren(); } });
+  const hasSchema = () => !["text", "hex"].includes(kind.value);
+  let drawn = null, isEdited = false;
+
+  /** Moves the content into the control of the chosen format. */
+  function draw() {
+    if (drawn && (isEdited || area.value || kind.value === "json")) area.value = drawn.text() ?? "";
+    const input = messages[message.selectedIndex]?.form ?? schema?.form;
+    [drawn, isEdited] = [kind.value !== "form" ? null : area.value.trim() ? filledForm(input, name, area.value) : form(input, name), false];
+    problem.replaceChildren();
+    if (kind.value === "form" && !drawn) {
+      kind.value = "json";
+      problem.append(h("p", { class: "notice warn", role: "alert" }, "The form cannot hold this text, so it stays JSON; correct or clear it to use the form."));
+    }
+    message.hidden = message.length < 2 || !hasSchema();
+    control.replaceChildren(drawn?.element ?? area);
+  }
+  kind.value = start.format;
   draw();
-  const note = schema?.form ? `${schema.subject}, version ${schema.version} (${schema.type})` : schema?.error;
+  const note = [schema?.form ? `${schema.subject}, version ${schema.version} (${schema.type})` : schema?.error, start.hasCrlf && "line breaks are CRLF"].filter(Boolean).join("; ");
   return {
-    element: h("fieldset", {}, h("legend", {}, name === "key" ? "Key" : "Value", " ", kind, " ", message.length > 1 && message, note && h("span", { class: "muted" }, " ", note)), control),
-    /** The members of the request. */
-    read() {
-      const value = { text: area.value, hex: area.value, json: json.value, form: drawn?.text() }[kind.value];
-      const isMissing = !isRequired && (value === "" || value == null);
-      const hasSchema = kind.value === "json" || kind.value === "form";
-      return { value: isMissing ? null : value, subject: hasSchema && !isMissing ? schema.subject : undefined, message: hasSchema && message.value || undefined, hex: kind.value === "hex" };
+    element: h("fieldset", {}, h("legend", {}, title, " ", kind, " ", message.length > 1 && message, note && h("span", { class: "muted" }, " ", note)), problem, control),
+    isHex: () => kind.value === "hex",
+    /** The members of the request, which has one flag `hex` for both key and value. */
+    read(isHexRequest) {
+      const typed = drawn ? drawn.text() : area.value;
+      if (isOptional && !typed) return {};
+      if (hasSchema()) {
+        const source = kind.value === "own" ? { [`${name}_schema_id`]: given.schema_id } : { [`${name}_subject`]: schema.subject };
+        return { [name]: typed, ...source, [`${name}_message`]: message.value || undefined };
+      }
+      const text = start.hasCrlf ? typed.replaceAll("\n", "\r\n") : typed;
+      return { [name]: kind.value === "hex" ? typed : isHexRequest ? hexOf(text) : text };
     },
   };
 }
@@ -65,115 +97,72 @@ function unmark(root) {
   root.querySelectorAll("[aria-invalid]").forEach((control) => control.removeAttribute("aria-invalid"));
 }
 
-const post = (address, body) => api(address, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
-
-/** The lines in the order of writing, and a notice if offsets descend. They are reversed if those of every partition do. */
-function ordered(lines) {
-  const last = new Map();
-  let descent = 0, hasOther = false;
-  for (const { text, number } of lines) {
-    const { topic, partition, offset } = JSON.parse(text), origin = `${topic}:${partition}`;
-    if (!Number.isInteger(partition) || !Number.isInteger(offset)) { hasOther = true; continue; }
-    if (offset < last.get(origin)) descent ||= number;
-    else if (last.has(origin)) hasOther = true;
-    last.set(origin, offset);
-  }
-  if (!descent) return [lines, ""];
-  if (hasOther) return [lines, `. Line ${descent} is older than an earlier line for the same partition but is written after it`];
-  return [lines.reverse(), ". The file is ordered newest first and is written oldest first"];
+/** The complete record at the place `PARTITION:OFFSET`. Lists have only the beginning of a long one. */
+async function recordAt(topic, place) {
+  const [partition, offset] = place.split(":");
+  const { records: [found] } = await api(`${path("topics", topic, "records")}?${new URLSearchParams({ partition, from: "offset", offset, limit: 1, whole: 1 })}`);
+  if (String(found?.offset) !== offset) throw new Error(`The record ${place} no longer exists; choose another one in the Records tab.`);
+  return found;
 }
 
-/** The lines of a file that are not blank, with their numbers. */
-async function linesOf(file) {
-  const bytes = await file.arrayBuffer();
-  let text;
-  try { text = new TextDecoder("utf-8", { fatal: true }).decode(bytes); } catch { throw new Error("The file is not UTF-8"); }
-  return text.split(/\r\n?|\n/).map((line, i) => ({ text: line.trim(), number: i + 1 })).filter((line) => line.text);
-}
-
-/** Validates all lines of a file, and then writes them in order. */
-function loader(topic) {
-  const state = h("p", { class: "muted", role: "status" });
-  const keep = { timestamps: h("input", { type: "checkbox", id: "keep-timestamps" }), partitions: h("input", { type: "checkbox", id: "keep-partitions" }) };
-  const file = h("input", { type: "file", accept: ".jsonl,.ndjson,.json,.txt", async change() {
-    const options = { keep_timestamps: keep.timestamps.checked, keep_partitions: keep.partitions.checked };
-    let written = 0, warning = "";
-    const send = async (lines, validate_only) => {
-      for (let start = 0, end = 0; start < lines.length; start = end) {
-        let size = lines[end++].text.length;
-        while (end < lines.length && end - start < 500 && (size += lines[end].text.length) < 1_000_000) end++;
-        const done = await post(path("topics", topic, "records", "file"), { lines: lines.slice(start, end).map((line) => line.text), validate_only, ...options });
-        const sentence = ({ line, cause }) => `Line ${lines[start + line].number}: ${cause}`;
-        written += done.written;
-        if (done.error) throw new Error(sentence(done.error));
-        if (done.warning) warning ||= `. ${sentence(done.warning)}. The first is used`;
-        state.textContent = `${end} of ${lines.length} ${lines.length === 1 ? "record" : "records"} ${validate_only ? "validated" : "written"}${warning}`;
-      }
-    };
-    try {
-      const lines = await linesOf(file.files[0]);
-      if (!lines.length) throw new Error("The file has no records");
-      await send(lines, true);
-      const [inOrder, notice] = ordered(lines);
-      warning += notice;
-      await send(inOrder, false);
-    } catch (error) { state.replaceChildren(failed(new Error(`${error.message}. Records confirmed written: ${written}${written ? warning : ""}.`))); }
-    file.value = "";
-  } });
-  return h("details", {}, h("summary", {}, "Write records from a file"),
-    Object.entries(keep).map(([name, box]) => h("div", {}, box, " ", h("label", { for: box.id, class: "inline" }, `Keep ${name}`))),
-    h("label", {}, "JSON lines, as saved from the Records tab", file), state);
-}
-
-/** The tab that writes a record. */
-export async function writeTab(topic, partitions) {
-  if (!may("produce_records", { topic })) return empty("You cannot write records to this topic: the console is read-only, or your roles do not allow it.");
-  const schemas = await api(path("topics", topic, "schemas")).catch((error) => ({ value: { error: error.message } }));
-  const given = example?.topic === topic ? example.record : null;
-  example = null;
+/** `given` is a record to begin with, and `changed(hasInput)` is called when the user has typed or sent something. */
+function recordForm(topic, partitions, schemas, given, changed) {
   const partition = h("select", {}, option("", "By key"), partitions.map((p) => option(String(p.partition), String(p.partition))));
-  const headers = h("textarea", { placeholder: "name: value", class: "low" });
-  headers.value = (given?.headers ?? []).filter((header) => header.value?.text != null).map((header) => `${header.name}: ${header.value.text}`).join("\n");
-  const key = part("key", schemas.key, given?.key, false), value = part("value", schemas.value, given?.value, true);
-  const tombstone = h("input", { type: "checkbox", id: "tombstone", change() { value.element.hidden = tombstone.checked; } });
+  const key = part("key", schemas.key, given?.key), value = part("value", schemas.value, given?.value);
+  // Encoding puts the schema ID before the data, where a header with the former ID would override it.
+  const namesSchema = ({ name }) => ["key", "value"].some((side) => name === `__${side}_schema_id` && isDecoded(given[side]));
+  const headers = headerFields(given?.headers.filter((header) => !namesSchema(header)) ?? []);
+  const tombstone = check("No value (tombstone)", { checked: given?.value === null, change() { value.element.hidden = tombstone.box.checked; } });
+  value.element.hidden = tombstone.box.checked;
   const send = h("button", { class: "main" }, "Send"), result = h("div", { role: "status" });
-  let isSure = false;
-  const calm = () => { isSure = false; send.textContent = "Send"; };
+  let isSure = false, isSending = false, edits = 0;
+  const calm = () => { isSure = false; send.textContent = "Send"; unmark(form); result.replaceChildren(); };
   const form = h("form", {
-    class: "write",
-    input: calm,
+    class: "write", "data-long": true,
+    input() { edits++; calm(); changed(true); },
     async submit(event) {
       event.preventDefault();
-      send.disabled = true;
-      unmark(form);
-      const [k, v] = [key.read(), value.read()];
+      if (isSending) return;
+      const hex = key.isHex() || value.isHex(), sent = edits;
       const body = {
-        key: k.value, key_subject: k.subject, value: tombstone.checked ? null : v.value, value_subject: v.subject,
-        key_message: k.message, value_message: v.message,
+        ...key.read(hex), ...!tombstone.box.checked && value.read(hex), hex, headers: headers.read(),
         partition: partition.value === "" ? null : Number(partition.value), careful: !isSure,
-        headers: headers.value.split("\n").filter((text) => text.trim()).map((text) => { const at = text.indexOf(":"); return at < 0 ? [text.trim(), null] : [text.slice(0, at).trim(), text.slice(at + 1).trim()]; }),
       };
-      // The request has one flag for both.
-      if (k.hex || v.hex) {
-        const digits = (text) => Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, "0")).join("");
-        body.hex = true;
-        if (!k.hex && !k.subject && body.key != null) body.key = digits(body.key);
-        if (!v.hex && !v.subject && body.value != null) body.value = digits(body.value);
-      }
+      calm();
+      // A disabled button would lose the focus.
+      [isSending, send.ariaDisabled] = [true, "true"];
       try {
         const written = await post(path("topics", topic, "records"), body);
         const at = `?partition=${written.partition}&from=offset&offset=${written.offset}`;
         result.replaceChildren(h("p", { class: "notice" }, `Written to partition ${written.partition} at offset ${written.offset}. `, h("a", { href: path("topics", topic) + at }, "Show record")));
         say(`Written to ${written.partition}:${written.offset}`);
-        calm();
+        changed(sent !== edits);
+        announce();
       } catch (error) {
-        result.replaceChildren();
-        if (error.status === 409) { isSure = true; send.textContent = "Write anyway"; }
-        if (!mark(form, error)) result.replaceChildren(failed(error));
+        if (error.status === 409 && sent === edits) { isSure = true; send.textContent = "Write anyway"; }
+        if (sent !== edits || !mark(form, error)) result.replaceChildren(failed(error));
       }
-      send.disabled = false;
+      [isSending, send.ariaDisabled] = [false, null];
     },
-  }, key.element, value.element, h("div", {}, tombstone, " ", h("label", { for: "tombstone", class: "inline" }, "No value (tombstone)")),
-  h("label", {}, "Headers, one per line", headers), h("label", {}, "Partition", partition), h("div", {}, send), result);
-  return h("div", {}, may("load_records", { topic }) && h("div", { class: "files" }, h("details", {}, h("summary", {}, "Import a file"), csvImport(topic, schemas)), loader(topic)), form);
+  }, key.element, value.element, tombstone.element, headers.element, h("label", {}, "Partition", partition), h("div", {}, send), result);
+  return form;
+}
+
+/** Tells the page that the topic has new records. */
+const announce = () => document.dispatchEvent(new Event("written"));
+
+/** The tab that writes a record. The parameter `like` of its address is the place of a record to begin with. */
+export async function writeTab(topic, partitions) {
+  if (!may("produce_records", { topic })) return empty("You cannot write records to this topic: the console is read-only, or your permissions do not allow it.");
+  const address = location.pathname + location.search, like = new URL(location).searchParams.get("like");
+  const [schemas, given] = await Promise.all([
+    api(path("topics", topic, "schemas")).catch((error) => ({ value: { error: error.message } })), like && !drafts.has(address) ? recordAt(topic, like) : undefined,
+  ]);
+  const form = drafts.get(address) ?? recordForm(topic, partitions, schemas, given, (hasInput) => {
+    drafts.delete(address);
+    if (hasInput) drafts.set(address, form);
+    if (drafts.size > MAX_DRAFTS) drafts.delete(drafts.keys().next().value);
+  });
+  const files = may("load_records", { topic }) && [h("details", {}, h("summary", {}, "Import a file"), csvImport(topic, schemas)), recordFile(topic, announce)];
+  return h("div", {}, files && h("div", { class: "files" }, files), form);
 }

@@ -106,7 +106,7 @@ impl Api {
             }
             (pending, _) => auditor.finish(pending, &outcome).await,
         }
-        outcome
+        outcome.map_err(|fault| fault.explained(action))
     }
 
     /// The action of an address, with the parameters in its path.
@@ -144,7 +144,7 @@ async fn act(
     arguments: Arguments,
 ) -> Result<Reply, Fault> {
     let answer = match (action.name, path) {
-        ("describe_console", _) => status::describe(context),
+        ("describe_console", _) => status::describe(context, &arguments),
         ("node_figures", _) => status::figures(context.observed()?, &arguments),
         ("node_health", _) => status::health(&context.cluster),
         ("list_client_metrics", _) => status::client_metrics(context)?,

@@ -31,7 +31,7 @@ use crate::api::Api;
 use crate::cluster::Cluster;
 use crate::guard::{Access, Area, Guard};
 use crate::history::History;
-use crate::login_page::login_before;
+use crate::login_page::{login_before, page};
 use crate::node::Node;
 use crate::routes;
 use logins::Logins;
@@ -40,6 +40,9 @@ use roles::Person;
 pub(crate) use audit::shown;
 pub use config::{ClusterConfig, ConsoleConfig};
 pub(crate) use visitor::Visitor;
+
+const NO_ROLE: &str = r#"<h1>No access</h1><p>You have no role in any cluster. Ask an administrator for one.</p>
+<form method="post" action="/logout"><button class="main">Log out</button></form>"#;
 
 /// State that all connections share.
 struct Clusters {
@@ -136,7 +139,7 @@ impl Clusters {
 fn start_page(clusters: &[String]) -> Reply {
     match clusters.first() {
         Some(first) => redirect(&format!("/clusters/{first}/")),
-        None => text(StatusCode::FORBIDDEN, "you have no role in any cluster; /logout ends your session\n"),
+        None => page(StatusCode::FORBIDDEN, NO_ROLE),
     }
 }
 

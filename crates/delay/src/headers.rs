@@ -3,7 +3,7 @@
 //! A checkpoint identifies delivered records by their due times. The result for a given record must therefore never
 //! change, unless the version of the checkpoint changes too.
 
-use ottla_client::RecordView;
+use ottla_client::{ConsumerRecord, RecordView};
 use ottla_protocol::header_value::number;
 use sha2::{Digest as _, Sha256};
 
@@ -78,6 +78,17 @@ impl Request {
     /// Whether the record has an ID and is due at this time.
     fn replaces_at(&self, time_ms: i64) -> bool {
         matches!(self, Self::Deliver { due_ms, id: Some(_) } if *due_ms == time_ms)
+    }
+}
+
+/// When a record of a waiting topic is due under these rules; `None` for a cancellation or an invalid record.
+#[must_use]
+pub fn due_ms(record: &ConsumerRecord, rules: &Rules) -> Option<i64> {
+    let headers = record.headers.iter().map(|(name, value)| (&**name, value.as_deref()));
+    let how = Interpretation { rules: *rules, version_1_end: 0, version_2_end: 0 };
+    match Request::of(record.key.as_deref(), headers, record.timestamp_ms, record.offset, &how) {
+        Request::Deliver { due_ms, .. } => Some(due_ms),
+        Request::Cancel(_) | Request::Invalid(_) => None,
     }
 }
 

@@ -33,6 +33,7 @@ mod worker;
 
 pub use checkpoint::{BROKER_OWNER, Counts, LATE_DELIVERY_MS, Latest, Rules};
 pub use error::Error;
+pub use headers::due_ms;
 pub use output::{INVALID_DELAY, KIND_HEADER};
 pub use service::Service;
 pub use topics::{Names, TOPICS_PROPERTY};

@@ -1,13 +1,14 @@
 //! [`ClusterRights`]: what the authorizer of the cluster says about a user of an HTTP server.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_broker::ServerContext;
 use ottla_broker::security::Principal;
 use ottla_broker::security::authorizer::{Requester, Resource};
 use ottla_broker::security::decision::Decision;
-use ottla_client::rights::{Access, ResourceType, Rights};
+use ottla_client::rights::{Access, Operation, ResourceType, Rights};
 
 /// Asks the authorizer of the cluster about users of the HTTP servers.
 pub(crate) struct ClusterRights {
@@ -28,6 +29,22 @@ pub(crate) fn rights(node: &Arc<ServerContext>, server: &'static str) -> Option<
         return None;
     }
     Some(Arc::new(ClusterRights { node: Arc::clone(node), server }))
+}
+
+/// Whether a user may do something to at least one topic, existing or not.
+pub(crate) fn allows_any_topic(
+    node: &ServerContext,
+    user: &str,
+    groups: &[String],
+    address: IpAddr,
+    operation: Operation,
+) -> bool {
+    let groups: Vec<Principal> = groups.iter().map(|name| Principal::group(name)).collect();
+    node.authorizer.allows_member_any_topic(
+        Requester { principal: &Principal::user(user), address },
+        &groups,
+        operation,
+    )
 }
 
 fn resource<'a>(access: &Access<'a>) -> Resource<'a> {

@@ -148,13 +148,31 @@ pub(crate) fn parse(line: &str) -> Result<Tree, String> {
         return Err("kcat did not save the bytes of this record: save without -s avro".to_owned());
     }
     match (tree.get("value").or(tree.get("payload")), tree.get("incomplete")) {
-        (Some(_), _) => Ok(tree),
+        (Some(_), _) => match foreign_field(&tree, members) {
+            Some(name) => Err(format!(
+                "the field {name:?} would be lost, because the line is not a saved record: import the file instead"
+            )),
+            None => Ok(tree),
+        },
         (None, Some(cause)) => Err(format!("the file is incomplete: {cause}; remove this line to load the others")),
         (None, None) if tree.get("key").is_some() => {
             Err("the field \"value\" is missing; a tombstone has \"value\":null".to_owned())
         }
         (None, None) => Err("the field \"value\" is missing, so the line is not a saved record".to_owned()),
     }
+}
+
+/// A field that shows a line to be data that happens to have a field `value`. A line with the place of a record is
+/// a saved one, whatever else its tool has added.
+fn foreign_field<'l>(line: &Tree, members: &'l [(String, Tree)]) -> Option<&'l str> {
+    const OF_RECORD: [&str; 8] = ["topic", "partition", "offset", "timestamp_ms", "headers", "ts", "tstype", "broker"];
+    const SUFFIXES: [&str; 7] = ["", "_schema_id", "_schema_guid", "_message", "_hex", "_branches", "_error"];
+    let is_known = |name: &str| {
+        let mut suffixes = ["key", "value", "payload"].into_iter().filter_map(|side| name.strip_prefix(side));
+        OF_RECORD.contains(&name) || suffixes.any(|suffix| SUFFIXES.contains(&suffix))
+    };
+    let has_place = line.get("partition").is_some() && line.get("offset").is_some();
+    members.iter().map(|(name, _)| name.as_str()).find(|name| !has_place && !is_known(name))
 }
 
 /// Whether kcat replaced the key or value: with Avro's JSON encoding, or with null after a failure to decode it.
@@ -227,15 +245,51 @@ pub(crate) fn headers(line: &Tree) -> Result<Vec<Header>, String> {
 /// A record as one line of CSV. Spreadsheets do not read a cell as a formula.
 #[must_use]
 pub fn csv_line(record: &ConsumerRecord, decoded: &Decoded) -> String {
-    let time = clock::date_time(record.timestamp_ms, Scale { nanos: 1_000_000 }).filter(|_| record.timestamp_ms >= 0);
-    let headers = decoded.headers.iter().map(|(name, part)| (name.clone(), json_of(part))).collect::<Vec<_>>();
-    let headers = if headers.is_empty() { String::new() } else { Tree::Object(headers).to_string() };
-    let mut line = format!("{},{},{}", record.partition, record.offset, time.map_or(String::new(), |time| time + "Z"));
-    for text in [decoded.key.text(), decoded.value.text(), Some(headers)] {
-        // Writing to a string cannot fail.
-        let _ = write!(line, ",{}", text.map_or_else(String::new, |text| cell(&text)));
+    CsvColumns::default().line(record, decoded)
+}
+
+/// The columns of [`csv_line`], with fields of the value before the whole value.
+#[derive(Debug, Default)]
+pub struct CsvColumns {
+    /// The names that lead to each field.
+    fields: Vec<Vec<String>>,
+}
+
+impl CsvColumns {
+    /// Reads fields as JSON pointers, such as `/customer/city`; `None` if one is something else.
+    pub fn new<'p>(pointers: impl Iterator<Item = &'p str>) -> Option<Self> {
+        let unescaped = |name: &str| name.replace("~1", "/").replace("~0", "~");
+        let names = |pointer: &str| Some(pointer.strip_prefix('/')?.split('/').map(unescaped).collect::<Vec<_>>());
+        Some(Self { fields: pointers.map(names).collect::<Option<_>>()? })
     }
-    line + "\r\n"
+
+    /// The line with the names of the columns.
+    #[must_use]
+    pub fn header(&self) -> String {
+        let names = self.fields.iter().map(|names| cell(&format!("value.{}", names.join("."))) + ",");
+        CSV_HEADER.replace("value,", &(names.collect::<String>() + "value,"))
+    }
+
+    /// The line of a record.
+    #[must_use]
+    pub fn line(&self, record: &ConsumerRecord, decoded: &Decoded) -> String {
+        let time =
+            clock::date_time(record.timestamp_ms, Scale { nanos: 1_000_000 }).filter(|_| record.timestamp_ms >= 0);
+        let headers = decoded.headers.iter().map(|(name, part)| (name.clone(), json_of(part))).collect::<Vec<_>>();
+        let headers = if headers.is_empty() { String::new() } else { Tree::Object(headers).to_string() };
+        let value = if self.fields.is_empty() { None } else { decoded.value.tree() };
+        let fields = self.fields.iter().map(|names| {
+            let found = names.iter().try_fold(value.as_deref()?, |tree, name| tree.get(name))?;
+            (*found != Tree::Null).then(|| found.scalar().map_or_else(|| found.to_string(), str::to_owned))
+        });
+        let mut line =
+            format!("{},{},{}", record.partition, record.offset, time.map_or(String::new(), |time| time + "Z"));
+        for text in [decoded.key.text()].into_iter().chain(fields).chain([decoded.value.text(), Some(headers)]) {
+            // Writing to a string cannot fail.
+            let _ = write!(line, ",{}", text.map_or_else(String::new, |text| cell(&text)));
+        }
+        line + "\r\n"
+    }
 }
 
 /// A quoted cell. One that a spreadsheet would calculate begins with an apostrophe.
@@ -295,6 +349,7 @@ mod tests {
             r#"{"headers":{}}"#,
             r#"{"value":1,"headers":{}}"#,
             r#"{"id":1}"#,
+            r#"{"id":1,"value":10,"unit":"kg"}"#,
             r#"{"key":"k","payload":null,"payload_error":"x"}"#,
             r#"{"key":null,"key_error":"x","payload":"v"}"#,
             r#"{"payload":"12","value_schema_id":1}"#,
@@ -307,6 +362,16 @@ mod tests {
         ] {
             assert!(read_line(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn fields_get_columns_of_their_own() {
+        let (record, decoded) = record(br#"{"a":{"b/c":"=1"},"n":1.10,"z":null}"#);
+        let columns = CsvColumns::new(["/a/b~1c", "/n", "/z", "/missing"].into_iter()).unwrap();
+        let names = r#"key,"value.a.b/c","value.n","value.z","value.missing",value,"#;
+        assert!(columns.header().contains(names), "{}", columns.header());
+        assert!(columns.line(&record, &decoded).contains(r#"Z,,"'=1","1.10",,,"{"#));
+        assert!(CsvColumns::new(["a"].into_iter()).is_none());
     }
 
     #[test]

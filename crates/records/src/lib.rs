@@ -52,7 +52,7 @@ use ottla_client::{Admin, KeyReader, RangeReader};
 
 pub use decoder::{Content, Decoded, Decoder, Part};
 pub use error::Error;
-pub use file::{CSV_HEADER, InvalidLine, csv_line, json_line, read_line};
+pub use file::{CSV_HEADER, CsvColumns, InvalidLine, csv_line, json_line, read_line};
 pub use filter::{Coverage, Filter, InvalidCondition, InvalidFilter};
 pub use format::{Encoded, Format, Misfit};
 pub use framing::{SchemaId, Side};

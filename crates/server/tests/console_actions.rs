@@ -17,7 +17,10 @@ use crate::support::{Node, commit, eventually, ottla, with_node};
 
 const HTTP: (&str, &str) = ("ottla.http.listener", "127.0.0.1:0");
 
-fn with_console<F: Future<Output = ()>>(more: &[(&str, &str)], scenario: impl FnOnce(Node, SocketAddr) -> F) {
+pub(crate) fn with_console<F: Future<Output = ()>>(
+    more: &[(&str, &str)],
+    scenario: impl FnOnce(Node, SocketAddr) -> F,
+) {
     with_node(&[&[HTTP][..], more].concat(), |node| async move {
         eventually("the node is ready", async || node.server.log().contains("ready: ")).await;
         let http = address(&node).unwrap();
@@ -26,14 +29,14 @@ fn with_console<F: Future<Output = ()>>(more: &[(&str, &str)], scenario: impl Fn
 }
 
 /// Does something that succeeds.
-async fn done(http: SocketAddr, path: &str, body: Value) -> Value {
+pub(crate) async fn done(http: SocketAddr, path: &str, body: Value) -> Value {
     let answer = post(http, &format!("/api{path}"), &body).await;
     assert_eq!(answer.status, 200, "{path} {body}: {answer:?}");
     answer.json()
 }
 
 /// Looks at something that is there.
-async fn seen(http: SocketAddr, path: &str) -> Value {
+pub(crate) async fn seen(http: SocketAddr, path: &str) -> Value {
     let answer = get(http, &format!("/api{path}")).await;
     assert_eq!(answer.status, 200, "{path}: {answer:?}");
     answer.json()

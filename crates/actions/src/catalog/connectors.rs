@@ -55,9 +55,10 @@ pub(super) const ACTIONS: &[Action] = &[
         name: "list_connector_classes",
         title: "List connector classes",
         description: "Classes that the worker can run.",
+        parameters: &[may("all", Kind::Flag, "Include converters, transformations and predicates")],
         route: "GET /connector-classes",
-        command: "ottla connector list-classes",
-        run: Some(|scope, _| Box::pin(classes(scope))),
+        command: "ottla connector list-classes --all={all}",
+        run: Some(|scope, arguments| Box::pin(classes(scope, arguments))),
         ..CONNECT
     },
     Action {
@@ -334,8 +335,9 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     }))
 }
 
-async fn classes(scope: Arc<Scope>) -> Result<Value, Fault> {
-    worker(&scope, Operation::Describe).await?.get("/connector-plugins").await
+async fn classes(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+    let path = if arguments.flag("all") { "/connector-plugins?connectorsOnly=false" } else { "/connector-plugins" };
+    worker(&scope, Operation::Describe).await?.get(path).await
 }
 
 async fn check(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -386,7 +388,7 @@ async fn preview_configure(scope: Arc<Scope>, arguments: Arguments) -> Result<Pr
         found => found?.0,
     };
     if arguments.flag("create_only") {
-        return Err(Fault::new(StatusCode::CONFLICT, format!("connector {name} already exists")));
+        return Err(Fault::new(StatusCode::CONFLICT, format!("connector {name} already exists: choose another name")));
     }
     let new = BTreeMap::from_iter(arguments.map(CONFIG.name()));
     let removed = Vec::from_iter(texts(&config).into_keys().filter(|key| key != "name" && !new.contains_key(key)));

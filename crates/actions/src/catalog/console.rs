@@ -9,7 +9,12 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         name: "describe_console",
         title: "Describe the console",
-        description: "The console's version, access mode (read-only or not), server URLs, and the actions that the user is allowed to perform; `actions` is null if all are allowed.",
+        description: "The console's version, access mode (read-only or not), server URLs, and the actions that the user is allowed to perform; `actions` is null if all are allowed. `denied` lists those that ACLs deny, and is null if the console does not know the ACLs.",
+        parameters: &[
+            may("topic", Kind::Text, "Check the ACLs of this topic"),
+            may("group", Kind::Text, "Check the ACLs of this group"),
+            may("subject", Kind::Text, "Check the ACLs of this subject"),
+        ],
         route: "GET /console",
         command: "ottla --version",
         ..NODE

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use ottla_admin::report;
 use ottla_admin::units::count;
-use ottla_client::Admin;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::cluster::TopicView;
+use ottla_client::{Admin, ConsumerRecord};
 use ottla_delay::manage::{self, Options};
 use ottla_delay::{Error, Names, status, times};
 use serde_json::{Value, json};
@@ -135,6 +135,17 @@ impl From<Error> for Fault {
 
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     Ok(json!(status::describe(&scope.admin()?, &arguments.required(TARGET.name())).await?))
+}
+
+/// When each record of a waiting topic is due; `None` for a cancellation or an invalid record.
+///
+/// # Errors
+/// When the settings of the waiting topic cannot be read.
+pub async fn due_times(admin: &Admin, topic: &str, records: &[ConsumerRecord]) -> Result<Vec<Option<i64>>, Fault> {
+    let rules = status::describe(admin, topic).await?.settings;
+    let rules =
+        rules.ok_or_else(|| Fault::invalid(format!("{topic} has no checkpoint, so its due times are unknown")))?;
+    Ok(records.iter().map(|record| ottla_delay::due_ms(record, &rules)).collect())
 }
 
 async fn create(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

@@ -1,10 +1,13 @@
 //! [`Preview`]: what a destructive action will do, and the `plan` that holds the action to it.
 //!
 //! ```text
-//!   dry_run ── preview ──> summary, plan = digest(arguments, state, bounds) + bounds
+//!   dry_run ── preview ──> summary, plan = digest(state) + digest(arguments, bounds) + bounds
 //!   plan ───── preview ──> the same digest? ── yes: run within the bounds
 //!                                           └─ no: refuse
 //! ```
+//!
+//! A dry run that gets the plan of an earlier one fails if the state has changed since. A form that opens with the
+//! current values uses this to refuse an edit that someone else has overtaken.
 //!
 //! A plan is stored nowhere, so any node can execute it. It is no credential: the action needs the same permissions
 //! with a plan as without one.
@@ -14,6 +17,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::pin::Pin;
 use std::sync::Arc;
 
+use hyper::StatusCode;
 use ottla_admin::date_time::Utc;
 use ottla_client::Admin;
 use serde::Serialize;
@@ -33,6 +37,9 @@ const TIME: &str = "time";
 /// The error if a plan no longer applies.
 pub const OUTDATED: &str =
     "nothing was changed, because the cluster or the request differs from the preview: preview again";
+
+const OVERTAKEN: &str =
+    "nothing was changed, because someone else has changed or deleted this in the meantime: start again";
 
 /// The preview of an action.
 pub(super) type Previewing = Pin<Box<dyn Future<Output = Result<Preview, Fault>> + Send>>;
@@ -124,6 +131,9 @@ impl Action {
         if self.is_dry_run(&arguments) {
             let Preview { summary, mut fields, state, bounds } =
                 preview(scope, self.for_dry_run(&arguments, None)?).await?;
+            if arguments.text(PLAN.name()).is_some_and(|earlier| !earlier.starts_with(&digest(&state))) {
+                return Err(Fault::new(StatusCode::CONFLICT, OVERTAKEN));
+            }
             fields.insert("summary".to_owned(), summary.into());
             fields.insert(PLAN.name().to_owned(), self.plan(&arguments, &state, &bounds.to_string()).into());
             fields.insert("executed".to_owned(), false.into());
@@ -156,8 +166,12 @@ impl Action {
         };
         let given =
             self.parameters.iter().filter(is_compared).map(|parameter| arguments.values().get(parameter.name()));
-        let mut digest = DefaultHasher::new();
-        digest.write(json!([self.name, Vec::from_iter(given), state, bounds]).to_string().as_bytes());
-        format!("{:016x}:{bounds}", digest.finish())
+        format!("{}{}:{bounds}", digest(state), digest(&json!([self.name, Vec::from_iter(given), bounds])))
     }
+}
+
+fn digest(value: &Value) -> String {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(value.to_string().as_bytes());
+    format!("{:016x}", hasher.finish())
 }

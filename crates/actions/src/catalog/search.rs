@@ -136,8 +136,8 @@ async fn topics(scope: &Scope) -> Result<Listed, Fault> {
 
 async fn groups(scope: &Scope) -> Result<Listed, Fault> {
     let listing = scope.admin()?.group_listing().await?;
-    let names = listing.items.into_iter().map(|group| group.id).collect();
-    Ok(Listed { names, warning: listing.warning.map(|error| error.to_string()) })
+    let warning = super::groups::warning(&listing);
+    Ok(Listed { names: listing.items.into_iter().map(|group| group.id).collect(), warning })
 }
 
 fn configured(server: Option<Neighbour>, what: &str) -> Result<Neighbour, Fault> {

@@ -93,6 +93,7 @@ pub(super) const ACTIONS: &[Action] = &[
             USER,
             must("password", Kind::Secret, "Password"),
             may("mechanism", Kind::OneOf(&["SCRAM-SHA-256", "SCRAM-SHA-512"]), "Only this mechanism"),
+            may("create_only", Kind::Flag, "Fail if the user already exists"),
             DRY_RUN,
             PLAN,
         ],
@@ -243,9 +244,19 @@ async fn credentials(scope: &Scope, user: &str) -> Result<Vec<(&'static str, i32
     Ok(found)
 }
 
+async fn replaced_credentials(scope: &Scope, arguments: &Arguments) -> Result<Vec<(&'static str, i32)>, Fault> {
+    let user = arguments.required(USER.name());
+    let found = credentials(scope, &user).await?;
+    if arguments.flag("create_only") && !found.is_empty() {
+        let message = format!("user {user} already exists: choose another name, or change that user's password");
+        return Err(Fault::new(StatusCode::CONFLICT, message));
+    }
+    Ok(found)
+}
+
 async fn preview_password(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
     let user = arguments.required(USER.name());
-    let found = credentials(&scope, &user).await?;
+    let found = replaced_credentials(&scope, &arguments).await?;
     let verb = if found.is_empty() { "Adds" } else { "Replaces the password of the existing" };
     Ok(Preview::of(found).saying([format!("{verb} user {user}.")]))
 }
@@ -265,6 +276,9 @@ async fn preview_remove_user(scope: Arc<Scope>, arguments: Arguments) -> Result<
 
 async fn set_password(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (user, password) = (arguments.required(USER.name()), Secret::from(arguments.required("password")));
+    if arguments.flag("create_only") {
+        replaced_credentials(&scope, &arguments).await?;
+    }
     let wanted = arguments.text("mechanism");
     let mut mechanisms = ScramMechanism::ALL.to_vec();
     mechanisms.retain(|mechanism| wanted.as_deref().is_none_or(|name| name == mechanism.name()));

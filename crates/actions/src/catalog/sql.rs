@@ -22,6 +22,7 @@ use crate::servers::{Asking, refusal};
 
 const QUERY: Parameter = must("query", Kind::Text, "Query ID");
 const PROPERTIES: Parameter = may("set", Kind::Map, "Session properties, such as auto.offset.reset=earliest");
+const VARIABLES: Parameter = may("variables", Kind::Map, "Variables, which replace ${NAME} in statements");
 /// Media type of a response with one row a line.
 const LINES: &str = "application/vnd.ksqlapi.delimited.v1";
 /// Most chunks of rows that wait for the browser.
@@ -52,7 +53,7 @@ pub(super) const ACTIONS: &[Action] = &[
         name: "check_sql",
         title: "Check a statement",
         description: "Validates a statement without running it, and returns the line, column and cause of any error.",
-        parameters: &[must("statement", Kind::Document, "One statement"), PROPERTIES],
+        parameters: &[must("statement", Kind::Document, "One statement"), PROPERTIES, VARIABLES],
         route: "POST /sql/check",
         command: "ottla query check {statement}",
         run: Some(|scope, arguments| Box::pin(check(scope, arguments))),
@@ -66,11 +67,12 @@ pub(super) const ACTIONS: &[Action] = &[
         parameters: &[
             must("statements", Kind::Document, "Statements, each terminated by a semicolon"),
             PROPERTIES,
+            VARIABLES,
             DRY_RUN,
             PLAN,
         ],
         route: "POST /sql",
-        command: "ottla sql --execute={statements}",
+        command: "ottla sql --execute={statements} --define={variables}",
         is_listed_command: false,
         preview: Some(|scope, arguments| Box::pin(preview_statements(scope, arguments))),
         run: Some(|scope, arguments| Box::pin(execute(scope, arguments))),
@@ -83,10 +85,11 @@ pub(super) const ACTIONS: &[Action] = &[
         parameters: &[
             must("statement", Kind::Document, "SELECT or PRINT"),
             PROPERTIES,
+            VARIABLES,
             may("progress", Kind::Flag, "Also send the progress of a scan, and a summary after a complete pull query"),
         ],
         route: "POST /sql/rows",
-        command: "ottla sql --execute={statement}",
+        command: "ottla sql --execute={statement} --define={variables}",
         is_listed_command: false,
         ..SQL
     },
@@ -155,8 +158,15 @@ pub(super) async fn run(server: &Asking, statements: &str, properties: &Value) -
     server.send(Method::POST, "/ksql", Some(&json!({ "ksql": statements, "streamsProperties": properties }))).await
 }
 
-fn properties(arguments: &Arguments) -> Value {
-    Value::Object(arguments.map(PROPERTIES.name()).into_iter().map(|(name, value)| (name, value.into())).collect())
+/// The properties and the variables of a call.
+fn session(arguments: &Arguments) -> [Value; 2] {
+    [PROPERTIES, VARIABLES].map(|parameter| arguments.map(parameter.name()).into_iter().collect())
+}
+
+/// The request that runs statements in the session of a call.
+fn request(statements: &str, arguments: &Arguments) -> Value {
+    let [properties, variables] = session(arguments);
+    json!({ "ksql": statements, "streamsProperties": properties, "sessionVariables": variables })
 }
 
 async fn names(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -182,6 +192,7 @@ async fn names(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
             "topic": source["topic"],
             "columns": columns,
             "value_format": source["valueFormat"],
+            "statement": source["statement"],
             "read_by": ids("readQueries"),
             "written_by": ids("writeQueries"),
             "errors": source["errorStats"],
@@ -236,8 +247,8 @@ async fn check(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
     if !is_one(statement) {
         return Ok(json!({ "valid": false, "message": "expected exactly one statement" }));
     }
-    let explained = format!("{EXPLAIN}{statement};");
-    let error = match run(&server(&scope, Operation::Describe).await?, &explained, &properties(&arguments)).await {
+    let explained = request(&format!("{EXPLAIN}{statement};"), &arguments);
+    let error = match server(&scope, Operation::Describe).await?.send(Method::POST, "/ksql", Some(&explained)).await {
         Ok(_) => return Ok(json!({ "valid": true })),
         Err(fault) if !fault.is_of_client() => return Err(fault),
         Err(fault) => fault.to_string(),
@@ -268,7 +279,9 @@ pub fn sql_definitions(results: &Value) -> BTreeMap<String, Value> {
 
 /// Only the server can parse the statements, so no definition may change before they run.
 async fn preview_statements(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
-    let (server, text) = (server(&scope, Operation::Alter).await?, arguments.required("statements").to_uppercase());
+    let values = arguments.map(VARIABLES.name()).into_iter().map(|(_, value)| value);
+    let text = Vec::from_iter(values.chain([arguments.required("statements")])).join(" ").to_uppercase();
+    let server = server(&scope, Operation::Alter).await?;
     let definitions = sql_definitions(&run(&server, DESCRIBE_SOURCES, &json!({})).await?);
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let is_named = |name: &str| {
@@ -294,12 +307,13 @@ async fn preview_statements(scope: Arc<Scope>, arguments: Arguments) -> Result<P
 }
 
 async fn execute(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-    run(&server(&scope, Operation::Alter).await?, &arguments.required("statements"), &properties(&arguments)).await
+    let request = request(&arguments.required("statements"), &arguments);
+    server(&scope, Operation::Alter).await?.send(Method::POST, "/ksql", Some(&request)).await
 }
 
 /// Streams the rows of a query as JSON lines. Dropping the receiver ends the query.
 pub async fn rows(scope: &Scope, arguments: &Arguments) -> Result<mpsc::Receiver<Bytes>, Fault> {
-    let (statement, properties) = (arguments.required("statement"), properties(arguments));
+    let (statement, [properties, variables]) = (arguments.required("statement"), session(arguments));
     let is_print = statement.trim_start().get(..5).is_some_and(|word| word.eq_ignore_ascii_case("PRINT"));
     let select = if arguments.flag("progress") {
         "/query-stream?warnings=true&progress=true"
@@ -308,8 +322,8 @@ pub async fn rows(scope: &Scope, arguments: &Arguments) -> Result<mpsc::Receiver
     };
     // ksqlDB takes PRINT at its older address alone.
     let (path, body) = match is_print {
-        true => ("/query", json!({ "ksql": statement, "streamsProperties": properties })),
-        false => (select, json!({ "sql": statement, "properties": properties })),
+        true => ("/query", request(&statement, arguments)),
+        false => (select, json!({ "sql": statement, "properties": properties, "sessionVariables": variables })),
     };
     let response = server(scope, Operation::Alter).await?.open(path, &body, LINES).await?;
     let (status, mut rows) = (response.status().as_u16(), response.into_body());
@@ -372,18 +386,16 @@ async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
     Ok(queries(&server(&scope, Operation::Describe).await?).await?.iter().map(query).collect())
 }
 
-/// Checks the id of a query, because the id becomes part of a statement.
-fn id(arguments: &Arguments) -> Result<String, Fault> {
+/// The ID of a query as a part of a statement. A plain word stays unquoted, so that its case does not matter.
+fn identifier(arguments: &Arguments) -> String {
     let id = arguments.required(QUERY.name());
-    match !id.is_empty() && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-') {
-        true => Ok(id),
-        false => Err(Fault::invalid(format!("{id} is not a valid query ID"))),
-    }
+    let is_word = !id.is_empty() && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if is_word { id } else { format!("`{}`", id.replace('`', "``")) }
 }
 
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
-    let found =
-        run(&server(&scope, Operation::Describe).await?, &format!("EXPLAIN {};", id(&arguments)?), &json!({})).await?;
+    let statement = format!("{EXPLAIN}{};", identifier(&arguments));
+    let found = run(&server(&scope, Operation::Describe).await?, &statement, &json!({})).await?;
     let query = &found[0]["queryDescription"];
     Ok(json!({
         "query": query["id"],
@@ -408,7 +420,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
 }
 
 async fn preview_terminate(scope: Arc<Scope>, arguments: Arguments) -> Result<Preview, Fault> {
-    let (id, all) = (id(&arguments)?, queries(&server(&scope, Operation::Alter).await?).await?);
+    let (id, all) = (arguments.required(QUERY.name()), queries(&server(&scope, Operation::Alter).await?).await?);
     let named = all.iter().filter_map(|query| Some((query["id"].as_str()?, &query["queryString"])));
     let named = BTreeMap::from_iter(
         named.filter(|(found, _)| [*found, "ALL"].iter().any(|name| id.eq_ignore_ascii_case(name))),
@@ -420,9 +432,9 @@ async fn preview_terminate(scope: Arc<Scope>, arguments: Arguments) -> Result<Pr
 }
 
 async fn change(scope: Arc<Scope>, arguments: Arguments, verb: &str) -> Result<Value, Fault> {
-    let id = id(&arguments)?;
-    run(&server(&scope, Operation::Alter).await?, &format!("{verb} {id};"), &json!({})).await?;
-    Ok(json!({ "query": id, "done": verb.to_lowercase() }))
+    let statement = format!("{verb} {};", identifier(&arguments));
+    run(&server(&scope, Operation::Alter).await?, &statement, &json!({})).await?;
+    Ok(json!({ "query": arguments.required(QUERY.name()), "done": verb.to_lowercase() }))
 }
 
 #[cfg(test)]
@@ -459,9 +471,10 @@ mod tests {
     }
 
     #[test]
-    fn only_ids_become_parts_of_statements() {
-        let read = |text: &str| id(&Arguments::read(&[QUERY], &json!({ "query": text })).unwrap());
-        assert_eq!(read("CSAS_ORDERS_1").unwrap(), "CSAS_ORDERS_1");
-        assert!(read("a; DROP TABLE b").is_err() && read("").is_err());
+    fn an_id_is_one_name_in_a_statement() {
+        let read = |text: &str| identifier(&Arguments::read(&[QUERY], &json!({ "query": text })).unwrap());
+        assert_eq!(read("CSAS_ORDERS_1"), "CSAS_ORDERS_1");
+        assert_eq!(read("CTAS_LOW-VIEW_1"), "`CTAS_LOW-VIEW_1`");
+        assert_eq!(read("a`; DROP TABLE b"), "`a``; DROP TABLE b`");
     }
 }

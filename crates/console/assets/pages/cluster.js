@@ -28,7 +28,7 @@ function traffic(id, signal) {
     chart("Produce latency", [{ name: "p99", value: (p) => p.produce_p99_ms }, { name: "median", value: (p) => p.produce_p50_ms }], ms),
     chart("Fetch latency", [{ name: "p99", value: (p) => p.fetch_p99_ms }, { name: "median", value: (p) => p.fetch_p50_ms }], ms),
   ];
-  const heading = h("h2", {}, "This node", h("small", {}, `node ${id}, averaged over ${AVERAGE_MS / 1000} s`));
+  const caption = () => `node ${id}, averaged over ${AVERAGE_MS / 1000} s`, heading = h("h2", {}, "This node", h("small", {}, caption()));
   const parts = [heading, h("div", { class: "charts" }, charts.map((one) => one.element))], denied = new AbortController();
   let points = [];
   repeat(AbortSignal.any([signal, denied.signal]), 2, async () => {
@@ -36,6 +36,12 @@ function traffic(id, signal) {
       if (error.status === 403) { denied.abort(); parts.forEach((part) => { part.style.display = "none"; }); }
       throw error;
     });
+    // Another node may have taken over the console's address.
+    if (latest.node_id !== id) {
+      [id, points] = [latest.node_id, []];
+      heading.lastChild.textContent = caption();
+      return charts.forEach((one) => one.draw([]));
+    }
     points = [...points, ...latest.points].slice(-900);
     const [rates, latencies] = [smooth(points, RATES, AVERAGE_MS), smooth(points, LATENCIES, AVERAGE_MS, true)];
     charts.forEach((one, i) => one.draw(i < 2 ? rates : latencies));

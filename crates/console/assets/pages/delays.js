@@ -1,6 +1,7 @@
 // Delayed delivery: what waits, what is late, and what went to dead letters.
-import { api, count, duration, empty, failed, h, link, may, path, pill, repeat, table, tile, time } from "../dom.js";
+import { api, count, duration, empty, failed, go, h, link, may, path, pill, table, tile, time } from "../dom.js";
 import { act, button } from "../act.js";
+import { keepFresh, live, liveTable, poll } from "../live.js";
 
 const waiting = (p) => (p.overflow ? "up to " : "") + count(p.waiting);
 const next = (p) => p.next_due_ms == null ? "–" : time(p.next_due_ms);
@@ -38,42 +39,61 @@ function cancelButton(topic, record) {
   return h("button", { type: "button", class: "small", click }, "Cancel delivery");
 }
 
-/** The newest records of a waiting topic, or those with one key. */
-async function records(topic) {
-  const list = h("div"), key = h("input", { type: "search", class: "grow", placeholder: "Find a key", "aria-label": "Find a key", change: () => draw() });
+/** What has become of a record. `later` is a later record with its key and ID, and `status` that of the waiting topic. */
+function stateOf(record, later, status) {
+  if (record.due_ms == null) return "invalid";
+  if (later && later.timestamp < record.due_ms) return header(later, "cancel") ? "canceled" : "replaced";
+  if (record.due_ms > Date.now()) return "waiting";
+  const progress = status.partitions.find((p) => p.partition === record.partition);
+  return progress?.unread > 0 && (status.paused || !progress.owner) || progress?.next_due_ms != null && progress.next_due_ms <= record.due_ms ? "due" : "no longer waiting";
+}
+
+/** The newest records of a waiting topic, or those with one key. `refresh(status)` reads them again. */
+function records(topic) {
+  const key = h("input", { type: "search", class: "grow", placeholder: "Find a key", "aria-label": "Find a key", change: () => refresh(known) });
+  const older = h("span", {}, "Older records are in ", link(path("topics", topic), topic), "."), trouble = h("div");
+  const list = table([
+    { name: "Written", value: (r) => r.timestamp, cell: (r) => time(r.timestamp), class: "time" }, { name: "Key", value: (r) => text(r.key), class: "name" }, { name: "ID", value: (r) => text(header(r, "id")), class: "name" },
+    { name: "Due", value: (r) => r.due_ms, cell: (r) => time(r.due_ms), class: "time" }, { name: "State", value: (r) => r.state, cell: (r) => pill(r.state, { waiting: "good", due: "warn", invalid: "bad" }[r.state]) },
+    { name: "Actions", cell: (r) => r.state === "waiting" ? cancelButton(topic, r) : "–" },
+  ], []);
   const identity = (record) => JSON.stringify([record.partition, record.key, header(record, "cancel") ?? header(record, "id")]);
-  const due = (record) => record.headers.findLast((one) => /^ottla-deliver-(after|at)$/.test(one.name));
-  async function draw() {
+  let known, requests = 0;
+  async function refresh(status) {
+    const mine = ++requests;
+    known = status;
     try {
-      const found = await api(`${path("topics", topic, "records")}?${new URLSearchParams({ limit: LISTED, ...(key.value && { key: key.value }) })}`);
+      const found = await poll(`${path("topics", topic, "records")}?${new URLSearchParams({ limit: LISTED, due: 1, ...(key.value && { key: key.value }) })}`);
+      if (mine !== requests) return;
       const successor = (record) => header(record, "id") && found.records.findLast((other) => other.offset > record.offset && identity(other) === identity(record));
-      list.replaceChildren(table([
-        { name: "Written", value: (r) => r.timestamp, cell: (r) => time(r.timestamp), class: "time" }, { name: "Key", value: (r) => text(r.key), class: "name" }, { name: "ID", value: (r) => text(header(r, "id")), class: "name" },
-        { name: "Due", value: (r) => due(r) ? `${due(r).name.split("-").at(-1)} ${text(due(r).value)}` : "after the default delay" },
-        { name: "Actions", cell: (r) => successor(r) ? pill(header(successor(r), "cancel") ? "cancellation written" : "replacement written") : cancelButton(topic, r) },
-      ], found.records.filter((record) => !header(record, "cancel"))),
-      h("p", { class: "muted" }, "The list includes delivered records. Only records with a key and an ID can be canceled. ", found.next && ["Older records are in ", link(path("topics", topic), topic), "."]));
-    } catch (error) { list.replaceChildren(failed(error)); }
+      list.update(found.records.filter((record) => !header(record, "cancel")).map((record) => ({ ...record, state: stateOf(record, successor(record), status) })));
+      older.hidden = !found.next;
+      trouble.replaceChildren();
+    } catch (error) { trouble.replaceChildren(failed(error)); }
   }
-  await draw();
-  return [h("h2", {}, "Newest records"), h("div", { class: "bar" }, key), list];
+  return { refresh, element: [h("h2", {}, "Newest records"), h("div", { class: "bar" }, key), trouble, list, h("p", { class: "muted" }, "Only records with a key and an ID can be canceled. ", older)] };
 }
 
 async function one(name, signal) {
-  const first = await api(path("delays", name)), given = { topic: first.topic }, body = h("div", {}, details(first)), trouble = h("div");
-  repeat(signal, 5, async () => body.replaceChildren(...details(await api(path("delays", name)))), { isDrawn: true, trouble });
-  const toList = () => document.dispatchEvent(new CustomEvent("go", { detail: "/delays" }));
-  return h("div", {}, h("div", { class: "head" }, h("h1", {}, first.topic, h("small", {}, "delayed delivery")),
-    h("div", { class: "buttons" }, first.paused !== true && button("Pause", "pause_delay", given), first.paused !== false && button("Resume", "resume_delay", given), button("Delete", "delete_delay", given, { danger: true, type: first.waiting_topic, done: toList }))), trouble, body,
-    may("read_records", { topic: first.waiting_topic }) && await records(first.waiting_topic));
+  const first = await api(path("delays", name)), given = { topic: first.topic }, body = live(details);
+  const list = may("read_records", { topic: first.waiting_topic }) && records(first.waiting_topic);
+  const buttons = live(({ paused }) => [paused !== true && button("Pause", "pause_delay", given), paused !== false && button("Resume", "resume_delay", given),
+    button("Delete", "delete_delay", given, { danger: true, type: first.waiting_topic, done: () => go("/delays") })], { class: "buttons" });
+  async function draw(status) {
+    body.show(status);
+    buttons.show({ paused: status.paused });
+    if (list) await list.refresh(status);
+  }
+  await draw(first);
+  return h("div", {}, h("div", { class: "head" }, h("h1", {}, first.topic, h("small", {}, "delayed delivery")), buttons.element),
+    keepFresh(async () => draw(await poll(path("delays", name))), signal), body.element, list && list.element);
 }
 
 export async function show([topic], signal) {
   if (topic != null) return one(topic, signal);
-  const all = await api("/delays");
   const state = (d) => d.paused ? "paused" : d.problems.length ? "needs attention" : d.late_ms ? "late" : "on time";
-  return h("div", {}, h("div", { class: "head" }, h("h1", {}, "Delayed delivery"), button("Create waiting topic", "create_delay", {}, { main: true, verb: "Create" })), all.length ? table([
+  return h("div", {}, h("div", { class: "head" }, h("h1", {}, "Delayed delivery"), button("Create waiting topic", "create_delay", {}, { main: true, verb: "Create" })), await liveTable([
     { name: "Topic", value: (d) => d.topic, cell: (d) => link(path("delays", d.topic), d.topic), class: "name" },
     { name: "State", value: state, cell: (d) => pill(state(d), state(d) === "on time" ? "good" : "bad") }, ...PROGRESS,
-  ], all, { filter: "Filter topics" }) : empty("No topic has a waiting topic. Create one to deliver records at a later time."));
+  ], () => api("/delays"), { filter: "Filter topics", start: empty("No topic has a waiting topic. Create one to deliver records at a later time.") }));
 }

@@ -1,5 +1,5 @@
 // Subjects of the schema registry: their versions with the differences, what refers to them, the level, and new schemas.
-import { about, api, count, empty, failed, h, link, many, may, path, pill, table, tabs } from "../dom.js";
+import { about, api, count, empty, go, h, link, many, may, path, tabs } from "../dom.js";
 import { act, button, run } from "../act.js";
 import { list } from "../list.js";
 import { highlight, jsonView, PROTOBUF_TOKENS } from "../highlight.js";
@@ -20,26 +20,34 @@ const options = Object.entries(LEVELS).map(([level, meaning]) => [level, `${leve
 /** A notice about changes that pass the compatibility check but alter values, if there are any. */
 const warnings = (found) => found.warnings && h("div", { class: "notice error" }, h("b", {}, "The schema passes the compatibility check, but data can be misread."), h("ul", {}, found.warnings.map((warning) => h("li", {}, warning))));
 
-/** Shows in the dialog whether the schema is compatible, with the reasons if not. */
-async function trial(subject, fields, result) {
-  const typed = Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value()]).filter(([, value]) => value !== undefined));
-  try {
-    const found = await run("try_schema", { subject, ...typed });
-    result.replaceChildren(found.compatible ? warnings(found) ?? h("p", { class: "notice" }, "The schema is compatible and can be registered as the next version.")
-      : h("div", { class: "notice error" }, h("b", {}, "The schema is not compatible."), h("ul", {}, found.reasons.map((reason) => h("li", {}, reason)))));
-  } catch (error) { result.replaceChildren(failed(error)); }
+/**
+ * The causes of an incompatibility. Registries report each as `{errorType:'…', description:'…', additionalInfo:'…'}`,
+ * among entries with the old schema and the settings. Null if the text has another form.
+ */
+function incompatible(text) {
+  const causes = new Set(Array.from(text.matchAll(/description:\s*(['"])(.*?)\1(?:,\s*additionalInfo:|\s*\})/gs), (found) => found[2]));
+  return causes.size ? h("div", { class: "notice error", role: "alert" }, h("b", {}, "The schema is not compatible; change it, or the subject's compatibility level."),
+    h("ul", {}, [...causes].map((cause) => h("li", {}, cause)))) : null;
 }
 
-async function register(subject, schema, type, references) {
-  const result = h("div", { role: "status" }), typed = subject ? { subject } : {};
-  const look = h("button", { type: "button", click: () => trial(subject ?? form.fields.subject.value() ?? "", form.fields, result) }, "Check compatibility");
-  const form = await act("register_schema", typed, {
-    title: subject ? `New version of ${subject}` : "Register a schema", verb: "Register",
-    before: [h("p", {}, look), result],
-    fields: { subject: { placeholder: "orders-value" }, schema: { value: schema && pretty(schema), rows: 14 }, type: { value: type }, references: { value: references?.length ? references : null, rows: 2 } },
-    done: (found, values) => document.dispatchEvent(new CustomEvent("go", { detail: path("schemas", values.subject ?? subject) })),
-  });
+async function trial(values) {
+  const found = await run("try_schema", values);
+  return found.compatible ? warnings(found) ?? h("p", { class: "notice" }, "The schema is compatible and can be registered as the next version.")
+    : incompatible(found.reasons.join("\n")) ?? h("div", { class: "notice error" }, h("b", {}, "The schema is not compatible."), h("ul", {}, found.reasons.map((reason) => h("li", {}, reason))));
 }
+
+/** The dialog for a new subject, or for a version that begins as a copy of `base`. */
+const register = (subject, base = {}) => act("register_schema", subject == null ? {} : { subject }, {
+  title: subject == null ? "Register a schema" : `New version of ${subject}`, verb: "Register",
+  check: may("try_schema") ? ["Check compatibility", trial] : undefined, failed: (error) => incompatible(error.message),
+  fields: { subject: { placeholder: "orders-value" }, schema: { value: base.schema && pretty(base.schema), rows: 14 }, type: { value: base.type }, references: { value: base.references?.length ? base.references : null, rows: 2 } },
+  done: (found, values) => go(path("schemas", values.subject)),
+});
+
+/** The button for a compatibility level, which is the field `level` of the JSON at `address`. */
+const levelButton = (text, action, given, address) => button(text, action, given, {
+  verb: "Set", fields: { level: { label: "Compatibility", options } }, current: async () => ({ level: (await api(address)).level }),
+});
 
 const marks = { same: " ", added: "+", removed: "−" };
 /** Unchanged lines that stay visible around a change. */
@@ -71,7 +79,7 @@ function references(found) {
 async function subject(name, tab) {
   const given = new URL(location).searchParams, version = given.get("version"), found = await api(path("schemas", name) + (version ? `?${new URLSearchParams({ version })}` : ""));
   const select = (label, current, query) => h("label", {}, label,
-    h("select", { change(event) { document.dispatchEvent(new CustomEvent("go", { detail: `${path("schemas", name, ...(tab ? [tab] : []))}?${query}${event.target.value}` })); } },
+    h("select", { change(event) { go(`${path("schemas", name, ...(tab ? [tab] : []))}?${query}${event.target.value}`); } },
       found.versions.toReversed().map((number) => h("option", { value: number, selected: number === current }, `Version ${number}`))));
   const compared = tab === "differences" && await api(`${path("schemas", name, "differences")}?${new URLSearchParams({ to: found.version, from: given.get("from") ?? "" })}`);
   const versions = [compared.from && select("From", compared.from, `version=${found.version}&from=`), select(compared.from ? "To" : "Version", found.version, "version=")];
@@ -79,9 +87,9 @@ async function subject(name, tab) {
   const text = () => tokens ? h("div", { class: "json panel" }, highlight(found.schema, tokens)) : jsonView(found.schema, "Schema");
   const content = compared ? differences(compared, tokens) : tab === "" ? [text(), references(found)] : empty("Page not found.");
   const buttons = h("div", { class: "buttons" },
-    may("register_schema") && h("button", { type: "button", class: "main", click: () => register(name, found.schema, found.type, found.references) }, "New version"),
-    button("Compatibility", "set_schema_level", { subject: name }, { verb: "Set", fields: { level: { label: "Compatibility", options, value: found.level } } }),
-    button("Delete", "delete_schema", { subject: name }, { danger: true, verb: "Delete", fields: { version: { doc: `Only this version, such as ${found.version}. Leave it empty to delete the whole subject.` } }, done: () => document.dispatchEvent(new CustomEvent("go", { detail: "/schemas" })) }));
+    may("register_schema") && h("button", { type: "button", class: "main", click: () => register(name, found) }, "New version"),
+    levelButton("Compatibility", "set_schema_level", { subject: name }, path("schemas", name)),
+    button("Delete", "delete_schema", { subject: name }, { danger: true, verb: "Delete", description: "Soft-deletes a version, or the subject. Consumers can still read its records until it is deleted permanently, in the list of schemas.", fields: { permanent: null, version: { doc: `Only this version, such as ${found.version}. Leave it empty to delete the whole subject.` } }, done: () => go("/schemas") }));
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, name, h("small", {}, `${FORMATS[found.type] ?? found.type}, ID ${found.id}`)), buttons),
     h("p", { class: "muted" }, `Compatibility ${found.level}: ${LEVELS[found.level] ?? "compatibility of new versions"}${found.has_own_level ? "" : " (global setting)"}.`),
     warnings(found), tabs(path("schemas", name), [["", "Schema"], ["differences", "Differences"]], tab), h("div", { class: "bar" }, versions), content);
@@ -96,6 +104,9 @@ export async function show([name, tab = ""]) {
     { name: "Latest version", cell: (s) => count(s.version), number: true }, { name: "ID", cell: (s) => s.id, number: true, wide: true },
   ], { address: "/schemas", rows: "subjects", noun: "subjects", later: "details", first: "", start: may("register_schema") && empty("Register a schema under the subject `TOPIC-value` to describe the values of a topic. Producers and SQL queries that write Avro or Protobuf register theirs automatically.") });
   await subjects.ready;
-  const buttons = h("div", { class: "buttons" }, button("Global compatibility", "set_default_schema_level", {}, { verb: "Set", fields: { level: { label: "Compatibility", options } } }), may("register_schema") && h("button", { type: "button", class: "main", click: () => register() }, "Register a schema"));
+  const purge = button("Delete permanently", "delete_schema", { permanent: true }, {
+    danger: true, title: "Delete a subject or a version permanently", description: "Deletes schemas that were soft-deleted before. Consumers can then no longer read their records.",
+  });
+  const buttons = h("div", { class: "buttons" }, purge, levelButton("Global compatibility", "set_default_schema_level", {}, "/schemas?limit=1"), may("register_schema") && h("button", { type: "button", class: "main", click: () => register() }, "Register a schema"));
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, "Schemas"), buttons), subjects.element);
 }

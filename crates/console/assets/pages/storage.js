@@ -1,5 +1,5 @@
 // The disks of the brokers, and the space that each topic takes on them.
-import { api, bytes, count, empty, h, many, meter, pill, table } from "../dom.js";
+import { api, bytes, count, empty, h, inWords, many, meter, pill, table } from "../dom.js";
 import { isInternal, topicLink } from "../names.js";
 
 /** A disk with less free space than this share is marked, as by `ottla doctor`. */
@@ -17,7 +17,7 @@ function disk({ total_bytes: total, free_bytes: free }) {
 function problem({ fenced, path, error }) {
   if (fenced) return "Its log directories cannot be read until the broker is running.";
   if (error.includes("CLUSTER_AUTHORIZATION_FAILED")) return "Log directories require Describe on the cluster.";
-  return `${path ? "The broker cannot use this directory" : "The log directories could not be read"}: ${error}`;
+  return `${path ? "The broker cannot use this directory" : "The log directories could not be read"}: ${inWords(error)}`;
 }
 
 function directory(dir) {

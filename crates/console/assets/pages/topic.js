@@ -5,7 +5,7 @@ import { recordsTab, writeTab } from "../records.js";
 import { configs, retention, TOPIC_PROPERTIES } from "../configs.js";
 import { progress, reassignButton } from "../reassign.js";
 import { lookUp } from "../look-up.js";
-import { conditions } from "../live.js";
+import { conditions, keepFresh, live, poll } from "../live.js";
 import { trafficChart } from "../traffic.js";
 import { dependents, usesTab } from "../uses.js";
 import * as partition from "./partition.js";
@@ -40,7 +40,7 @@ function isBelowMinIsr(p, entries) {
 const isUnderReplicated = (p) => p.isr.length < p.replicas.length || p.awaiting_repair != null;
 
 /** The figures below the name of a topic. */
-function facts(partitions, entries) {
+function facts({ partitions, entries }) {
   const properties = Object.fromEntries(entries.map((entry) => [entry.name, entry.value]));
   const fact = (name, value, title) => h("div", { title }, h("dt", {}, name), h("dd", {}, value));
   const total = (value, format) => {
@@ -95,19 +95,30 @@ async function partitionsTab(name, partitions, isTiered, entries) {
 
 export async function show([name, tab = "", number], signal) {
   if (tab === "partitions" && number != null) return partition.show(name, number, signal);
-  const described = api(path("topics", name, "configs"));
+  // A request that is certain to be refused would only fill the audit log.
+  const described = tab === "configs" || may("describe_topic_config", { topic: name }) ? api(path("topics", name, "configs")) : Promise.resolve([]);
   const [found, entries] = await Promise.all([api(path("topics", name)), described.catch(() => [])]), partitions = found.partitions;
+  const figures = live(facts), can = (action) => may(action, { topic: name });
+  let rows;
+  const refresh = async () => {
+    const current = (await poll(path("topics", name))).partitions;
+    figures.show({ partitions: current, entries });
+    rows?.update(current);
+  };
+  figures.show({ partitions, entries });
+  document.addEventListener("written", () => refresh().catch(() => {}), { signal });
+  const unreadable = () => empty("You may not read the records of this topic; ask an administrator for Read on it.");
   const content = {
-    "": () => recordsTab(name, partitions),
-    partitions: async () => [await progress(name, found.configs, signal), await partitionsTab(name, partitions, found.configs["remote.storage.enable"] === "true", entries)],
-    keys: () => lookUp(name),
+    "": () => can("read_records") ? recordsTab(name, partitions) : unreadable(),
+    partitions: async () => [await progress(name, found.configs, signal), rows = await partitionsTab(name, partitions, found.configs["remote.storage.enable"] === "true", entries)],
+    keys: () => can("get_record") ? lookUp(name) : unreadable(),
     traffic: () => trafficChart(path("topics", name, "traffic"), signal),
     uses: () => usesTab(name, partitions),
     configs: async () => configs(await described, may("alter_topic_config", { topic: name }) ? ["alter_topic_config", { topic: name }] : null, TOPIC_PROPERTIES),
     write: () => writeTab(name, partitions),
   }[tab];
-  return h("div", {}, h("div", { class: "head" }, h("h1", {}, name, h("small", {}, many(partitions.length, "partition"))), actions(name, found)), facts(partitions, entries),
+  return h("div", {}, h("div", { class: "head" }, h("h1", {}, name, h("small", {}, many(partitions.length, "partition"))), actions(name, found)), keepFresh(refresh, signal), figures.element,
     found.warning && h("p", { class: "notice warn" }, found.warning),
-    tabs(path("topics", name), [["", "Records"], ["keys", "Look up a key"], ["partitions", "Partitions"], may("describe_topic_traffic", { topic: name }) && ["traffic", "Traffic"], ["uses", "Producers and consumers"], ["configs", "Configuration"], may("produce_records", { topic: name }) && ["write", "Write"]].filter(Boolean), tab),
+    tabs(path("topics", name), [["", "Records"], can("get_record") && ["keys", "Look up a key"], ["partitions", "Partitions"], may("describe_topic_traffic", { topic: name }) && ["traffic", "Traffic"], ["uses", "Producers and consumers"], can("describe_topic_config") && ["configs", "Configuration"], may("produce_records", { topic: name }) && ["write", "Write"]].filter(Boolean), tab),
     content ? await content() : empty("Page not found."));
 }

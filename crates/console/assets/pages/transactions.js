@@ -1,6 +1,7 @@
 // Transactions, and partitions where consumers wait for an open transaction.
-import { ago, api, count, duration, empty, failed, h, link, may, path, pill, table } from "../dom.js";
+import { ago, api, count, duration, empty, failed, h, inWords, link, may, path, pill, prose, table } from "../dom.js";
 import { act } from "../act.js";
+import { keepFresh, live } from "../live.js";
 
 const KINDS = { Ongoing: "good", CompleteCommit: null, CompleteAbort: null, Empty: null };
 
@@ -17,14 +18,28 @@ function waiting(open) {
 
 const notChecked = (topics) => topics.length > 0 && [h("h2", {}, "Topics that could not be checked"),
   empty("The search is incomplete: a transaction may be blocking consumers of these topics."),
-  table([{ name: "Topic", value: (t) => t.topic, class: "name" }, { name: "Cause", value: (t) => t.not_checked }], topics)];
+  table([{ name: "Topic", value: (t) => t.topic, class: "name" }, { name: "Cause", value: (t) => inWords(t.not_checked) }], topics)];
 
-export async function show() {
-  const warnings = [], warn = (text) => warnings.push(h("p", { class: "notice warn" }, text));
-  const [all, open] = await Promise.all(["/transactions", "/open-transactions"].map((route) => api(route, { warn }).catch((error) => error)));
-  return h("div", {}, h("h1", {}, "Transactions"), warnings, open.length === 0 && all.length > 0 && h("p", { class: "muted" }, "No consumers are blocked by an open transaction in the topics that are visible to you."), open instanceof Error ? failed(open) : [notChecked(open.filter((t) => t.not_checked)), waiting(open.filter((t) => !t.not_checked))], all instanceof Error ? failed(all) : all.length ? [h("h2", {}, "All transactional IDs"), table([
+function blocked({ all, open, warnings }) {
+  const notes = warnings.map((text) => h("p", { class: "notice warn" }, prose(text))), problem = (found) => found.error && failed(new Error(found.error));
+  const none = all.length ? h("p", { class: "muted" }, "No consumers are blocked by an open transaction in the topics that are visible to you.")
+    : !all.error && !warnings.length && empty("No producer uses transactions. Set `transactional.id` in a producer to write to several partitions atomically.");
+  return [notes, problem(open) ?? (open.length ? [notChecked(open.filter((t) => t.not_checked)), waiting(open.filter((t) => !t.not_checked))] : none), problem(all)];
+}
+
+export async function show(_, signal) {
+  const state = live(blocked), ids = table([
     { name: "Transactional ID", value: (t) => t.transactional_id, class: "name" }, { name: "State", value: (t) => t.state, cell: (t) => pill(t.state, KINDS[t.state] ?? null) },
     { name: "Started", value: (t) => t.started_ms, cell: (t) => ago(t.started_ms), class: "time" }, { name: "Producer ID", value: (t) => t.producer_id, number: true, wide: true }, { name: "Epoch", value: (t) => t.producer_epoch, number: true, wide: true },
     { name: "Partitions", value: (t) => (t.partitions ?? []).join(", ") || "–", class: "name" },
-  ], all, { filter: "Filter IDs" })] : open.length === 0 && warnings.length === 0 && empty("No producer uses transactions. Set `transactional.id` in a producer to write to several partitions atomically."));
+  ], [], { filter: "Filter IDs" }), list = h("div", {}, h("h2", {}, "All transactional IDs"), ids);
+  async function refresh() {
+    const warnings = [], read = (route) => api(route, { warn: (text) => warnings.push(text) }).catch((error) => ({ error: error.message }));
+    const [all, open] = await Promise.all([read("/transactions"), read("/open-transactions")]);
+    state.show({ all: { length: all.length, error: all.error }, open, warnings });
+    ids.update(all.error ? [] : all);
+    list.hidden = !all.length;
+  }
+  await refresh();
+  return h("div", {}, h("h1", {}, "Transactions"), keepFresh(refresh, signal), state.element, list);
 }

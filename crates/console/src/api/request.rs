@@ -16,12 +16,19 @@ pub(super) fn matches<'p>(action: &Action, method: &str, path: &[&'p str]) -> Op
     for given in path {
         let part = parts.next()?;
         match part.strip_prefix('{').and_then(|name| name.strip_suffix('}')) {
-            Some(name) => named.push((name, *given)),
+            Some(name) => named.push((name, unescaped(given))),
             None if part == *given => {}
             None => return None,
         }
     }
     parts.next().is_none().then_some(named)
+}
+
+/// Browsers remove the segments `.` and `..` from a path, even if they are percent-encoded. Such a name is therefore
+/// written with a leading tilde, and so is a name that looks like the result.
+fn unescaped(segment: &str) -> &str {
+    let is_dots = |name: &&str| matches!(name.trim_start_matches('~'), "." | "..");
+    segment.strip_prefix('~').filter(is_dots).unwrap_or(segment)
 }
 
 /// Checks arguments from the path of a request, and from its query or its body.
@@ -74,6 +81,11 @@ mod tests {
         assert_eq!(found("GET", &["topics", "topics"]), Some(("describe_topic", 1)));
         assert_eq!(found("POST", &["topics", "a", "delete"]), Some(("delete_topic", 1)));
         assert_eq!((found("GET", &["topics", "a", "b", "c"]), found("GET", &["nix"])), (None, None));
+    }
+
+    #[test]
+    fn a_name_of_dots_has_a_tilde() {
+        assert_eq!(["~.", "~..", "~~..", "..", "~a", "~..."].map(unescaped), [".", "..", "~..", "..", "~a", "~..."]);
     }
 
     #[test]

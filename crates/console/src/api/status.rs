@@ -1,9 +1,11 @@
 //! The actions that describe the console itself and its node.
 
+use std::sync::Arc;
+
 use ottla_actions::catalog::{self, Action};
 use ottla_actions::parameters::Arguments;
-use ottla_actions::{Fault, Host as _, Neighbour};
-use ottla_client::rights::{Operation, ResourceType};
+use ottla_actions::{ANONYMOUS, Fault, Host as _, Neighbour};
+use ottla_client::rights::{Actor, Operation, ResourceType};
 use ottla_http::StatusCode;
 use serde_json::{Map, Value, json};
 
@@ -12,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::clusters::Visitor;
 use crate::node::Probe;
 
-pub(super) fn describe(context: &Context) -> Value {
+pub(super) fn describe(context: &Context, names: &Arguments) -> Value {
     let (node, servers) = (&context.cluster.node, context.servers());
     let url = |server: &Option<Neighbour>| server.as_ref().map(|server| server.url().to_owned());
     let address =
@@ -26,6 +28,7 @@ pub(super) fn describe(context: &Context) -> Value {
         "connect": url(&servers.connect),
         "sql": url(&servers.sql),
         "actions": offered(context),
+        "denied": denied(context, names),
     });
     if let Some(visitor) = &context.visitor {
         described["cluster"] = json!(visitor.cluster());
@@ -51,6 +54,22 @@ fn offered(context: &Context) -> Option<Map<String, Value>> {
     let every = || catalog::all().map(|action| (action.name.to_owned(), Value::from(true))).collect();
     let readers = |(name, _): &(String, Value)| catalog::find(name).is_some_and(Action::is_for_readers);
     Some(allowed.unwrap_or_else(every).into_iter().filter(readers).collect())
+}
+
+/// The actions that ACLs deny the user. `None` unless the console runs in a node with an authorizer.
+fn denied(context: &Context, names: &Arguments) -> Option<Vec<&'static str>> {
+    let (node, user, servers) = (&context.cluster.node, &context.user, context.servers());
+    let actor = Actor::new(Some(&node.rights()?), Some((user.name.as_deref(), user.address)));
+    let actor = actor.with_groups(Arc::clone(&user.groups));
+    let allows = |operation: Operation, resource: ResourceType, name: Option<&str>| match name {
+        Some(name) => actor.sees_resource(operation, resource, name),
+        None if resource == ResourceType::Topic => {
+            node.allows_any_topic(user.name.as_deref().unwrap_or(ANONYMOUS), &user.groups, user.address, operation)
+        }
+        None => true,
+    };
+    let denied = catalog::all().filter(|action| !action.is_permitted(&servers, names, &allows));
+    Some(denied.map(|action| action.name).collect())
 }
 
 pub(super) fn figures(cluster: &Cluster, arguments: &Arguments) -> Value {

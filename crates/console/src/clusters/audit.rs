@@ -103,6 +103,10 @@ pub(crate) fn shown(action: &Action, arguments: &Arguments, secrets: &Secrets) -
     if let Some(config) = shown.get_mut("config").filter(|config| config.is_object()) {
         *config = without_secrets(config, secrets);
     }
+    // A variable can stand for any part of a statement, such as a password.
+    if let Some(Value::Object(variables)) = shown.get_mut("variables") {
+        variables.values_mut().for_each(|value| *value = json!(HIDDEN));
+    }
     shown
 }
 

@@ -112,7 +112,8 @@ impl Visitor {
         }
         let arguments = arguments?;
         self.logins.audit.write(&line(&fields, "begun", None)).await?;
-        let is_private = arguments.text("statements").is_some_and(|text| private_part_at(&text).is_some());
+        let is_private = arguments.text("statements").is_some_and(|text| private_part_at(&text).is_some())
+            || !arguments.map("variables").is_empty();
         Ok((arguments, Some(Entry { fields, secrets: (!is_private).then_some(secrets) })))
     }
 

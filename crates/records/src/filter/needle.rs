@@ -7,13 +7,20 @@ const FREQUENT: &[u8] = b" e0t1a\"o,i2ns:r.5h4l368d79u-cm_fpgwyb{}vk[]/";
 /// Positions that are compared in one step, with SIMD instructions.
 const BLOCK: usize = 32;
 
-/// Text or bytes to find. ASCII letters match in both cases.
+/// Text or bytes to find. Letters match in both cases.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Needle {
     /// The text in lower case.
     bytes: Vec<u8>,
     /// The places of the two rarest bytes.
     rarest: (usize, usize),
+    /// The text with all letters in lower case, if it has letters with a case outside ASCII.
+    folded: Option<String>,
+}
+
+/// Unlike `str::to_lowercase`, maps a letter in the same way wherever it stands in a word.
+fn folded(text: &str) -> String {
+    text.chars().flat_map(char::to_uppercase).flat_map(char::to_lowercase).collect()
 }
 
 /// The bit in which lower and upper case differ; 0 for bytes that are not letters.
@@ -29,7 +36,9 @@ impl Needle {
         places.sort_by_key(|at| std::cmp::Reverse(bytes.get(*at).map(rank)));
         let first = places.first().copied().unwrap_or_default();
         let rarest = (first, places.get(1).copied().unwrap_or(first));
-        Self { bytes, rarest }
+        let has_case = |c: char| !c.is_ascii() && (c.is_lowercase() || c.is_uppercase());
+        let folded = str::from_utf8(&bytes).ok().filter(|text| text.contains(has_case)).map(folded);
+        Self { bytes, rarest, folded }
     }
 
     /// Whether the text has no other characters than these.
@@ -53,6 +62,12 @@ impl Needle {
 
     /// Whether `hay` has the needle.
     pub(crate) fn is_in(&self, hay: &[u8]) -> bool {
+        let is_in_folded = |text: &String| !hay.is_ascii() && folded(&String::from_utf8_lossy(hay)).contains(text);
+        self.is_in_bytes(hay) || self.folded.as_ref().is_some_and(is_in_folded)
+    }
+
+    /// As [`Self::is_in`], ignoring only the case of ASCII letters.
+    fn is_in_bytes(&self, hay: &[u8]) -> bool {
         let Some(last) = hay.len().checked_sub(self.bytes.len()) else { return false };
         let (first, second) = self.rarest;
         let (Some(&one), Some(&other)) = (self.bytes.get(first), self.bytes.get(second)) else { return true };
@@ -154,6 +169,7 @@ mod tests {
             assert!(!is_in(needle, hay), "{needle}");
         }
         assert!(is_in("aab", "aaab") && is_in("é", "café"));
+        assert!(is_in("åse", "for ÅSE") && is_in("Åse", "åse") && is_in("ΟΔΟΣ", "οδος") && !is_in("åse", "Äse"));
         // At each place of several blocks.
         for at in 0..100 {
             let hay = format!("{}Rome{}", "re".repeat(at), "mo".repeat(100 - at));

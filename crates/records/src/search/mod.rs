@@ -90,7 +90,10 @@ impl Records {
         let keys = wanted.filter.keys();
         let can_look_up = keys.is_some() && self.has_plain_keys(topic).await;
         let (page, mut coverage) = self.search(topic, wanted, keys.filter(|_| can_look_up)).await?;
-        coverage.has_unsearched_keys = can_look_up && wanted.place.is_none() && self.decoder().schemas().is_some();
+        if can_look_up && wanted.place.is_none() && self.decoder().schemas().is_some() {
+            let sample = Box::pin(self.keys().quick_sample(topic)).await;
+            coverage.has_unsearched_keys = sample.is_none_or(|sample| sample.has_header || !sample.keys.is_empty());
+        }
         Ok((page, coverage))
     }
 

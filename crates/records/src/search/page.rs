@@ -93,9 +93,13 @@ impl Page {
 
     /// Leaves out all but the first records. The next page begins with them.
     pub fn keep(&mut self, count: usize) {
+        let reached = self.places.clone();
         match self.is_newest_first {
             true => newest(&mut self.records, count, &mut self.places),
             false => oldest(&mut self.records, count, &mut self.places),
         }
+        // The next page counts the offsets that it reads again.
+        let repeated = reached.0.values().zip(self.places.0.values()).map(|(reached, next)| reached.abs_diff(*next));
+        self.scanned = self.scanned.saturating_sub(repeated.sum()).max(self.records.len() as u64);
     }
 }

@@ -1,7 +1,7 @@
 //! [`check`]: all properties of a connector's configuration, with what is wrong with each.
 
 use ottla_config::secrets::HIDDEN;
-use ottla_connect_api::config::{Config, ConfigKey, ConfigType, InvalidConfig};
+use ottla_connect_api::config::{Config, ConfigKey, ConfigType, InvalidConfig, Valid};
 use ottla_connect_api::connector::{Direction, Plugin};
 use ottla_pattern::Budget;
 use ottla_pattern::java::Pattern;
@@ -22,6 +22,8 @@ use crate::runtime::secrets;
 pub(crate) struct Checked {
     pub(crate) definition: Shown,
     value: Option<String>,
+    /// The valid values of a connector's own property, if they are a fixed set.
+    choices: &'static [&'static str],
     /// What is wrong with it, a sentence each.
     pub(crate) errors: Vec<String>,
 }
@@ -31,7 +33,7 @@ impl Serialize for Checked {
         let value = json!({
             "name": self.definition.name,
             "value": self.value,
-            "recommended_values": [],
+            "recommended_values": self.choices,
             "errors": self.errors,
             "visible": true,
         });
@@ -51,14 +53,14 @@ impl Checked {
         let given = config.0.get(key.name).map(String::as_str);
         let value = given.or(definition.default()).map(str::to_owned);
         let value = value.map(|value| if key.kind == ConfigType::Password { HIDDEN.to_owned() } else { value });
-        Self { errors: Vec::new(), value, definition }
+        Self { errors: Vec::new(), value, choices: &[], definition }
     }
 
     /// A property that belongs to no definition.
     fn unexpected(name: &str, error: String) -> Self {
-        let key = ConfigKey { name: "", default: Some(""), ..super::NAME };
+        let key = ConfigKey { name: "", default: Some(""), doc: "", ..super::NAME };
         let definition = Shown::of(&key).below(name, "", -1);
-        Self { definition, value: None, errors: vec![error] }
+        Self { definition, value: None, choices: &[], errors: vec![error] }
     }
 }
 
@@ -136,7 +138,10 @@ fn check_each(plugin: &dyn Plugin, config: &Config, worker: &WorkerConfig) -> Ve
         })
         .collect();
     all.extend(parts(config));
-    all.extend(plugin.properties().iter().map(|key| Checked::new(Shown::of(key), key, config)));
+    all.extend(plugin.properties().iter().map(|key| {
+        let choices = if let Valid::OneOf(values) | Valid::ExactlyOneOf(values) = key.valid { values } else { &[] };
+        Checked { choices, ..Checked::new(Shown::of(key), key, config) }
+    }));
     all
 }
 

@@ -7,43 +7,51 @@ use hyper::header::{self, HeaderValue};
 use ottla_actions::Fault;
 use ottla_env::task;
 use ottla_http::{Query, Reply, stream};
-use ottla_records::{CSV_HEADER, Records, Start, Wanted, csv_line};
+use ottla_records::{CsvColumns, Records, Start, Wanted};
 use tokio::sync::mpsc;
 
 use super::wanted;
 
-/// Records of a file if no number is given, and the most.
-const LIMIT: (usize, usize) = (10_000, 1_000_000);
+/// The limit of a request that has none.
+const ALL: usize = usize::MAX;
 /// Records of one search.
-const PAGE: usize = 500;
+const PAGE: usize = 5_000;
+/// Bytes from which a chunk is sent.
+const PIECE: usize = 64 << 10;
+/// Most fields with a column of their own.
+const MAX_FIELDS: usize = 200;
 /// Most chunks that wait for the browser.
 const PIECES_AHEAD: usize = 4;
 
 /// Format of the records in a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 enum Shape {
     JsonLines,
-    Csv,
+    Csv(CsvColumns),
 }
 
 /// `GET /api/topics/NAME/records/file`: the records of a search as a file. It is sent while the search runs.
 pub(crate) async fn save(records: Records, topic: &str, query: &Query) -> Result<Reply, Fault> {
     let (shape, ending, kind) = match query.get("format").unwrap_or("jsonl") {
         "jsonl" => (Shape::JsonLines, "jsonl", "application/x-ndjson"),
-        "csv" => (Shape::Csv, "csv", "text/csv; charset=utf-8"),
+        "csv" => (Shape::Csv(csv_columns(query)?), "csv", "text/csv; charset=utf-8"),
         other => return Err(Fault::invalid(format!("format={other}: expected jsonl or csv"))),
     };
-    let all = wanted(query, LIMIT)?;
+    let mut all = wanted(query, (ALL, ALL))?;
+    // JSON lines are loaded in file order. Without a limit, the oldest record is known without a backward search.
+    if matches!(shape, Shape::JsonLines) && all.from == Start::Latest && all.limit == ALL && all.place.is_none() {
+        all.from = Start::Earliest;
+    }
     let (pieces, sent) = mpsc::channel(PIECES_AHEAD);
     // An invalid request returns an error. A later failure is the last line of the file.
     let first = find(&records, topic, &all, all.limit, all.place.clone()).await?;
     let name = topic.to_owned();
     task::spawn("records-file", async move {
-        if let Err(error) = write(&records, &name, &all, shape, first, &pieces).await {
+        if let Err(error) = write(&records, &name, &all, &shape, first, &pieces).await {
             tracing::debug!(topic = name, %error, "the console failed to complete a record export");
             let line = match shape {
                 Shape::JsonLines => format!("{}\n", serde_json::json!({ "incomplete": error.to_string() })),
-                Shape::Csv => format!("\"incomplete: {}\"\r\n", error.to_string().replace('"', "\"\"")),
+                Shape::Csv(_) => format!("\"incomplete: {}\"\r\n", error.to_string().replace('"', "\"\"")),
             };
             // Sending fails after the browser has disconnected.
             let _ = pieces.send(line.into()).await;
@@ -55,6 +63,15 @@ pub(crate) async fn save(records: Records, topic: &str, query: &Query) -> Result
         reply.headers_mut().insert(header::CONTENT_DISPOSITION, value);
     }
     Ok(reply)
+}
+
+/// The parameters `field` are JSON pointers into the value.
+fn csv_columns(query: &Query) -> Result<CsvColumns, Fault> {
+    if query.all("field").count() > MAX_FIELDS {
+        return Err(Fault::invalid(format!("a file can have at most {MAX_FIELDS} fields as columns")));
+    }
+    CsvColumns::new(query.all("field"))
+        .ok_or_else(|| Fault::invalid("field: expected a JSON pointer such as /user/name"))
 }
 
 /// A page, and why it may lack records.
@@ -120,15 +137,18 @@ async fn write(
     records: &Records,
     topic: &str,
     all: &Wanted,
-    shape: Shape,
+    shape: &Shape,
     (mut page, mut cause): Found,
     pieces: &mpsc::Sender<Bytes>,
 ) -> Result<(), ottla_records::Error> {
-    let (mut all, mut spans, mut missing) = (all.clone(), None, None);
+    // The file ends with the records that existed at its start, however fast producers add others.
+    let existing = page.ends.iter().map(|(partition, end)| (*partition, (0, end - 1)));
+    let mut spans = (!page.is_newest_first).then(|| Spans::from_iter(existing));
+    let (mut all, mut missing) = (all.clone(), None);
     let outcome =
         |missing: Option<String>| missing.map_or(Ok(()), |cause| Err(ottla_records::Error::Unavailable(cause)));
     // JSON lines are loaded in file order, so the newest records are read a second time, oldest first.
-    if shape == Shape::JsonLines && page.is_newest_first {
+    if matches!(shape, Shape::JsonLines) && page.is_newest_first {
         let (found, gap) = measure(records, topic, &all, (page, cause), pieces).await?;
         if found.is_empty() {
             return outcome(gap);
@@ -138,7 +158,8 @@ async fn write(
         (page, cause) = find(records, topic, &all, all.limit, Some(place.join(","))).await?;
     }
     let (all, mut left) = (&all, all.limit);
-    let mut text = if shape == Shape::Csv { format!("\u{feff}{CSV_HEADER}") } else { String::new() };
+    let mut text =
+        if let Shape::Csv(columns) = shape { format!("\u{feff}{}", columns.header()) } else { String::new() };
     loop {
         if let Some(spans) = &spans {
             page.records.retain(|record| spans.get(&record.partition).is_some_and(|(_, last)| record.offset <= *last));
@@ -148,8 +169,11 @@ async fn write(
         for record in &page.records {
             text.push_str(&match shape {
                 Shape::JsonLines => records.decoder().saved_line(record).await,
-                Shape::Csv => csv_line(record, &records.decoder().decode(record).await),
+                Shape::Csv(columns) => columns.line(record, &records.decoder().decode(record).await),
             });
+            if text.len() >= PIECE && pieces.send(std::mem::take(&mut text).into()).await.is_err() {
+                return Ok(());
+            }
         }
         left = left.saturating_sub(page.records.len());
         let next = page.next().filter(|_| left > 0);

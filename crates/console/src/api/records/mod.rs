@@ -8,6 +8,7 @@ mod write;
 use std::time::Duration;
 
 use ottla_actions::Fault;
+use ottla_actions::catalog::due_times;
 use ottla_admin::date_time::timestamp;
 use ottla_http::Query;
 use ottla_records::{Damage, Filter, Records, Side, Start, Wanted};
@@ -38,6 +39,10 @@ pub(super) async fn browse(records: &Records, topic: &str, query: &Query) -> Res
     let mut shown = Vec::with_capacity(page.records.len());
     for record in &page.records {
         shown.push(records.show(record, most).await);
+    }
+    if query.get("due").is_some() {
+        let times = due_times(records.admin(), topic, &page.records).await?;
+        shown.iter_mut().zip(times).for_each(|(record, due_ms)| record["due_ms"] = due_ms.into());
     }
     Ok(json!({
         "topic": topic,

@@ -5,6 +5,7 @@ use ottla_actions::Fault;
 use ottla_audit::Outcome;
 use ottla_client::ProducerConfig;
 use ottla_config::text::is_blank;
+use ottla_http::ApiError as _;
 use ottla_records::load::{Loader, SizeLimits};
 use ottla_records::{Encoder, Error, NewRecord, Records, SchemaId, Side, Text};
 use serde::Deserialize;
@@ -21,7 +22,7 @@ struct Written {
     /// Without one the record is a tombstone.
     value: Option<String>,
     /// Headers in order.
-    headers: Vec<(String, Option<String>)>,
+    headers: Vec<(String, Option<HeaderValue>)>,
     /// Without one the key decides.
     partition: Option<i32>,
     /// Whether key and value are hexadecimal.
@@ -30,6 +31,10 @@ struct Written {
     key_subject: Option<String>,
     /// The subject whose latest schema the value is JSON of.
     value_subject: Option<String>,
+    /// The schema that the key is JSON of, in place of a subject.
+    key_schema_id: Option<i32>,
+    /// The schema that the value is JSON of, in place of a subject.
+    value_schema_id: Option<i32>,
     /// The Protobuf message of the key.
     key_message: Option<String>,
     /// The Protobuf message of the value.
@@ -38,15 +43,41 @@ struct Written {
     careful: bool,
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(untagged, expecting = "a string, or an object with `hex`")]
+enum HeaderValue {
+    Text(String),
+    Bytes { hex: String },
+}
+
 impl Written {
-    fn text(&self, subject: Option<&String>) -> Text {
-        match subject {
-            Some(subject) => Text::Subject(subject.clone()),
-            None if self.hex => Text::Hex,
-            None => Text::Plain,
+    fn text(&self, side: Side) -> Text {
+        let schema = match side {
+            Side::Key => (&self.key_subject, self.key_schema_id),
+            Side::Value => (&self.value_subject, self.value_schema_id),
+        };
+        match schema {
+            (Some(subject), _) => Text::Subject(subject.clone()),
+            (None, Some(id)) => Text::Schema(id),
+            (None, None) if self.hex => Text::Hex,
+            (None, None) => Text::Plain,
         }
     }
+
+    fn header_bytes(&self) -> Result<Vec<Header>, Fault> {
+        let header = |(name, value): &(String, Option<HeaderValue>)| {
+            let bytes = value.as_ref().map(|value| match value {
+                HeaderValue::Text(text) => Encoder::Plain.encode(text),
+                HeaderValue::Bytes { hex } => Encoder::Hex.encode(hex),
+            });
+            let invalid = |misfit| Fault::invalid(format!("header {name}: {misfit}")).at("headers");
+            Ok((name.clone(), bytes.transpose().map_err(invalid)?))
+        };
+        self.headers.iter().map(header).collect()
+    }
 }
+
+type Header = (String, Option<Vec<u8>>);
 
 /// Saved JSON lines or a file to write.
 #[derive(Debug, Deserialize)]
@@ -72,20 +103,16 @@ fn parsed<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Fault> {
 /// Writes one record, and returns its place.
 pub(in crate::api) async fn produce(records: &Records, topic: &str, body: &[u8]) -> Result<Value, Fault> {
     let written: Written = parsed(body)?;
-    let mut record = NewRecord {
-        headers: written.headers.iter().map(|(name, value)| (name.clone(), value.clone().map(Vec::from))).collect(),
-        partition: written.partition,
-        ..NewRecord::default()
-    };
-    let parts =
-        [(Side::Key, &written.key, &written.key_subject), (Side::Value, &written.value, &written.value_subject)];
-    for (side, text, subject) in parts {
+    let mut record =
+        NewRecord { headers: written.header_bytes()?, partition: written.partition, ..NewRecord::default() };
+    for (side, text) in [(Side::Key, &written.key), (Side::Value, &written.value)] {
         let Some(text) = text else { continue };
-        if written.careful && subject.is_none() {
+        let kind = written.text(side);
+        if written.careful && matches!(kind, Text::Plain | Text::Hex) {
             check_readers(records, topic, side).await?;
         }
         let message = if side == Side::Key { &written.key_message } else { &written.value_message };
-        let encoder = Encoder::new(&written.text(subject.as_ref()), records.decoder().schemas()).await?;
+        let encoder = Encoder::new(&kind, records.decoder().schemas()).await?;
         let encoded = encoder.encode_as(text, message.as_deref()).map_err(|misfit| Error::Misfit { side, misfit })?;
         if let Some(cause) = encoded.ambiguity.filter(|_| written.careful) {
             return Err(Fault::new(StatusCode::CONFLICT, cause).at(side.name()));
@@ -110,7 +137,12 @@ pub(in crate::api) async fn produce(records: &Records, topic: &str, body: &[u8])
 
 /// Refuses text if the newest records of the topic have a schema.
 async fn check_readers(records: &Records, topic: &str, side: Side) -> Result<(), Fault> {
-    let Some(schema) = records.newest_schema(topic, side).await? else { return Ok(()) };
+    let schema = match records.newest_schema(topic, side).await.map_err(Fault::from) {
+        // A producer needs no permission to read.
+        Err(fault) if fault.status() == StatusCode::FORBIDDEN => None,
+        found => found?,
+    };
+    let Some(schema) = schema else { return Ok(()) };
     let schema = match schema {
         SchemaId::Id(id) => format!("schema {id}"),
         guid @ SchemaId::Guid(_) => format!("the schema {guid}"),
