@@ -33,7 +33,7 @@ export const configure = (name) => openDialog(async () => {
   const kind = h("select", { id: "connector-class", required: true, input: () => chooseClass() }, h("option", { value: "" }, "Choose a class"),
     plugins.filter((one) => ["source", "sink"].includes(one.type)).map((one) => h("option", { value: one.class }, `${one.class.split(".").at(-1)} (${one.type})`)));
   const search = h("input", { type: "search", placeholder: "Find a property", "aria-label": "Find a property", class: "grow" }), all = check("All properties");
-  const place = h("div"), state = h("div", { role: "status" }), line = commandBox(), result = h("div");
+  const place = h("div"), state = h("div", { role: "status", class: "validation" }), line = commandBox(), result = h("div");
   const other = h("textarea", { id: "other", rows: 2, placeholder: "name=value, one per line", spellcheck: "false" });
   const main = h("button", { class: "main" }, opened ? "Save" : "Create");
   const type = () => storedClass ?? kind.value, connector = () => name ?? title.value.trim();

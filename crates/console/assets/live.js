@@ -31,8 +31,10 @@ export function keepFresh(refresh, signal = shownPage.signal) {
   repeat(signal, 0.5, async () => {
     const began = Date.now();
     if (began < due || document.querySelector("dialog[open]")) return;
-    await refresh().then(() => trouble.replaceChildren(), (error) => trouble.replaceChildren(failed(error)));
-    due = Date.now() + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, PAUSE_PER_DURATION * (Date.now() - began)));
+    const error = await refresh().then(() => null, (error) => error);
+    trouble.replaceChildren(...error ? [failed(error)] : []);
+    // Repeating a refused request would fill the audit log, or make the browser ask for a password again.
+    due = [401, 403].includes(error?.status) ? Infinity : Date.now() + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, PAUSE_PER_DURATION * (Date.now() - began)));
   }, { isDrawn: true });
   return trouble;
 }

@@ -1,6 +1,6 @@
 // What SET and DEFINE say, and the text of the editor. The server keeps nothing between statements, so the tab does.
 import { h, home } from "./dom.js";
-import { tokens } from "./editor.js";
+import { tokens, words } from "./editor.js";
 
 export const START = "auto.offset.reset";
 
@@ -33,15 +33,16 @@ export function assign(kind, name, value) {
 const textOf = (literal) => literal.slice(1, -1).replaceAll("''", "'").replace(/\$\{(\w+)\}/g,
   (all, name) => Object.entries(session().variables).find(([known]) => known.toUpperCase() === name.toUpperCase())?.[1] ?? all);
 
-/** Applies a statement that the server has accepted, if it is one of the session. Returns a sentence about it. */
+/** What each statement of the session changes, and whether it has a value. */
+const VERBS = new Map([["SET", ["set", true]], ["UNSET", ["set"]], ["DEFINE", ["variables", true]], ["UNDEFINE", ["variables"]]]);
+
+export const isOfSession = (statement) => VERBS.has(words(statement)[0]);
+
+/** Applies a statement of the session that the server has accepted. Returns a sentence about it. */
 export function remember(statement) {
-  const [verb, subject, , literal] = tokens(statement), [kind, noun, sets] = {
-    SET: ["set", "Property", true], UNSET: ["set", "Property"], DEFINE: ["variables", "Variable", true], UNDEFINE: ["variables", "Variable"],
-  }[verb?.toUpperCase()] ?? [];
-  if (!kind) return null;
-  const name = kind === "set" ? textOf(subject) : subject;
+  const [verb, subject, , literal] = tokens(statement), [kind, sets] = VERBS.get(verb.toUpperCase()), name = kind === "set" ? textOf(subject) : subject;
   assign(kind, name, sets && textOf(literal));
-  return `${noun} ${name} is ${sets ? "set for the later statements in this tab" : "no longer set"}.`;
+  return `${kind === "set" ? "Property" : "Variable"} ${name} is ${sets ? "set for the later statements in this tab" : "no longer set"}.`;
 }
 
 /** The properties and variables, each with a button that removes it and calls `changed`. The start position has its own control. */

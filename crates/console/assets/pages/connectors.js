@@ -66,7 +66,7 @@ function figures(found) {
   const tasks = found.tasks ?? [], broken = tasks.filter((task) => task.state === "FAILED").length, shown = overall(found.state?.state, broken, tasks.length);
   return [
     tile((shown ?? "unknown").toLowerCase(), "state", KINDS[shown]), tile(count(tasks.length), (tasks.length === 1 ? "task" : "tasks") + (broken ? `, ${count(broken)} failed` : ""), broken && "bad"),
-    found.lag != null && tile(count(found.lag), "lag at the last offset commit"), found.topics?.length > 0 && tile(count(found.topics.length), found.topics.length === 1 ? "topic" : "topics"),
+    found.lag != null && tile(count(found.lag), "lag of committed offsets"), found.topics?.length > 0 && tile(count(found.topics.length), found.topics.length === 1 ? "topic" : "topics"),
   ];
 }
 

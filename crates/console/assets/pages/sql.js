@@ -6,7 +6,7 @@ import { jsonView } from "../highlight.js";
 import { stringify } from "../json.js";
 import { keepFresh } from "../live.js";
 import { queryResult } from "../sql-result.js";
-import { assign, kept, remember, session, sessionList, START } from "../sql-session.js";
+import { assign, isOfSession, kept, remember, session, sessionList, START } from "../sql-session.js";
 import { topicList } from "../sql-topics.js";
 import { topology } from "../topology.js";
 import { viewPlan } from "../view-plan.js";
@@ -125,9 +125,16 @@ function workshop(signal, names, sources, changed) {
     isChanging = true;
     const elements = await run("run_sql", { statements: text, ...sessionOf(text) }).finally(() => { isChanging = false; });
     section.append(...elements.flatMap((element) => [...(element.warnings ?? []).map(warned), answered(element)]));
-    const sentence = remember(text);
-    if (sentence) showSession(); else changed();
-    if (!section.childNodes.length) section.append(h("p", { class: "notice" }, sentence ?? "Done."));
+    changed();
+    if (!section.childNodes.length) section.append(h("p", { class: "notice" }, "Done."));
+  }
+  /** Running the statement also validates a property, but a user who only reads can have its syntax checked. */
+  async function changeSession(text, section) {
+    const { variables } = session();
+    const found = await (may("run_sql") ? run("run_sql", { statements: text, variables }) : run("check_sql", { statement: text, variables }));
+    if (found.valid === false) throw new Error(found.message);
+    section.append(h("p", { class: "notice" }, remember(text)));
+    showSession();
   }
   async function execute(all) {
     // A query can be replaced by the next one, but a statement such as INSERT would run twice.
@@ -143,7 +150,7 @@ function workshop(signal, names, sources, changed) {
       const section = h("section", { "aria-label": text.slice(0, 60) });
       output.append(section);
       try {
-        if (!isQuery(text)) await change(text, section);
+        if (!isQuery(text)) await (isOfSession(text) ? changeSession : change)(text, section);
         else if (!await queryResult(text, sessionOf(text), keysOf(text, sources()), signal, section)) return;
       } catch (error) {
         // The rows that have arrived stay.
