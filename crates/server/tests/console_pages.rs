@@ -23,9 +23,19 @@ const MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/compat/
 /// Time for the first view of a page.
 const FIRST_VIEW: Duration = Duration::from_millis(200);
 
-/// A node with everything that the console has pages for.
+/// A node with everything that the console has pages for. Anonymous users may do everything, and others log in.
 async fn node(worker: &str) -> Node {
+    let users = format!("PLAINTEXT://127.0.0.1:{{port}},SASL_PLAINTEXT://127.0.0.1:{}", free_port().await.unwrap());
+    let listeners = format!("{users},CONTROLLER://127.0.0.1:{{controller_port}}");
     let properties = [
+        ("listeners", listeners.as_str()),
+        ("advertised.listeners", &users),
+        ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+        (
+            "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config",
+            "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+        ),
         ("ottla.http.listener", "127.0.0.1:0"),
         ("ottla.schema.registry.listener", "127.0.0.1:0"),
         ("ottla.sql.listener", "127.0.0.1:0"),
