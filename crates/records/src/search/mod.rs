@@ -91,8 +91,10 @@ impl Records {
         let can_look_up = keys.is_some() && self.has_plain_keys(topic).await;
         let (page, mut coverage) = self.search(topic, wanted, keys.filter(|_| can_look_up)).await?;
         if can_look_up && wanted.place.is_none() && self.decoder().schemas().is_some() {
+            // A key that is found as text needs no warning, unless other keys have a schema.
             let sample = Box::pin(self.keys().quick_sample(topic)).await;
-            coverage.has_unsearched_keys = sample.is_none_or(|sample| sample.has_header || !sample.keys.is_empty());
+            let has_schemas = sample.is_none_or(|sample| sample.has_header || !sample.keys.is_empty());
+            coverage.has_unsearched_keys = has_schemas || page.records.is_empty();
         }
         Ok((page, coverage))
     }
