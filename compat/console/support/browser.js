@@ -176,13 +176,13 @@ const post = (path, body = {}) => request(path, { method: "POST", headers: { "Co
 const actions = () => page.evaluate(async () => Object.values((await import("/assets/actions.js")).ACTIONS));
 
 /**
- * Until the page is left, changes the JSON of the addresses that contain `part`. An object is merged into the response,
+ * Until the page is left, changes the JSON that is read from the addresses that contain `part`. An object is merged into the response,
  * a number becomes the status of an error, and null makes the requests hang.
  */
 const alter = (part, change) => page.evaluate((part, change) => {
   const real = window.realFetch ??= fetch;
   window.fetch = async (address, options) => {
-    if (!address.includes(part)) return real(address, options);
+    if (!address.includes(part) || options?.method === "POST") return real(address, options);
     if (change === null) return new Promise(() => {});
     if (typeof change === "number") return Response.json({ error: "a failure of the test" }, { status: change });
     return Response.json({ ...await (await real(address, options)).json(), ...change });
