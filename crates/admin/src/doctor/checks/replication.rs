@@ -93,7 +93,7 @@ pub(super) fn lagging_brokers(facts: &Facts) -> Vec<Finding> {
                     format!("its replicas are behind {}", named(&leaders)),
                 )
                 .because("It is still catching up, cannot connect to the leader, or has a full or slow disk.")
-                .remedy("if this persists, check its log", "journalctl -u ottla -n 50")
+                .remedy("if this persists, check its log", super::NODE_LOG)
             })
         })
         .collect()

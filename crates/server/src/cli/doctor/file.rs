@@ -174,7 +174,9 @@ mod tests {
     #[test]
     #[cfg(all(feature = "sql", feature = "connect", feature = "rest-proxy"))]
     fn a_misspelled_protective_property_is_serious_and_does_not_prevent_the_start() {
-        use crate::cli::doctor::{Severity, checks};
+        use ottla_admin::doctor::checks;
+
+        use crate::cli::doctor::Severity;
 
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("any.properties");

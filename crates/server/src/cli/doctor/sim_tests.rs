@@ -11,6 +11,7 @@ mod process;
 
 use std::time::Duration;
 
+use ottla_admin::doctor::checks;
 use ottla_admin::node_http;
 use ottla_client::admin::NewTopic;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
@@ -19,7 +20,7 @@ use ottla_env::sim::{Host, Sim, host, seeds};
 use ottla_env::{fs, random, time};
 use ottla_metadata::config::BrokerConfig;
 
-use super::{Finding, Severity, checks, collect};
+use super::{Finding, Severity, collect};
 
 const NODES: [i32; 3] = [1, 2, 3];
 const TIMEOUT: Duration = Duration::from_secs(5);

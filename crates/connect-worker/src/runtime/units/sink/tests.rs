@@ -100,6 +100,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             class: "Down",
             failure: None,
             is_dirty: false,
+            idle_at: None,
             keeps_offsets: false,
             topics: BTreeSet::new(),
             unjudged: VecDeque::new(),
