@@ -116,6 +116,30 @@ fn a_record_that_waits_for_memory_ends_the_linger_time() {
     });
 }
 
+/// The records do not fit into `buffer.memory` at once, and one is too large.
+#[test]
+fn each_of_the_records_that_are_sent_together_has_its_own_outcome() {
+    run(1, |mock| async move {
+        let producer = producer(&mock, &[("buffer.memory", "1000"), ("max.request.size", "100")]).await;
+        let values = Vec::from_iter((0..600).map(|n| if n == 300 { "x".repeat(100) } else { n.to_string() }));
+        let records = Vec::from_iter(values.iter().map(|value| ProducerRecord::new(TOPIC, value.as_bytes())));
+        let (mut deliveries, mut refused, mut calls) = (Vec::new(), Vec::new(), 0);
+        while let Some(rest) = records.get(deliveries.len() + refused.len()..).filter(|rest| !rest.is_empty()) {
+            match producer.send_some(rest).await {
+                Ok(some) => deliveries.extend(some),
+                Err(_) => refused.push(deliveries.len()),
+            }
+            calls += 1;
+        }
+        assert!(refused == [300] && calls < 100, "{refused:?} in {calls} calls");
+        for (offset, delivery) in (0..).zip(deliveries) {
+            assert_eq!(delivery.wait().await.expect("written").offset, offset);
+        }
+        let written: Vec<String> = mock.with(|s| s.produced.drain(..).map(|(_, value)| value).collect());
+        assert_eq!(written, [&values[..300], &values[301..]].concat());
+    });
+}
+
 /// Records of a batch that are added at once have one delivery, and one that has to wait ends the call.
 #[test]
 fn records_that_are_ready_are_added_together() {

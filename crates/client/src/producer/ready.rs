@@ -1,12 +1,14 @@
-//! [`Producer::send_ready`]: adds many records with one look at the metadata, one lock, and a delivery for each batch.
+//! [`Producer::send_ready`] and [`Producer::send_some`]: add many records with one look at the metadata and one lock.
 
 use std::sync::Arc;
 
 use ottla_env::time;
 
 use super::batch::OpenBatch;
+use super::partitioner::required_partition;
 use super::{Delivery, Producer, ProducerRecord, choose, has_partition, partition_of_key};
 use crate::cluster::{ClusterView, TopicView};
+use crate::error::Error;
 
 /// Records that are added while the accumulator is locked. The sender waits for the lock.
 const RECORDS_A_LOCK: usize = 256;
@@ -46,6 +48,13 @@ struct Ready<'r> {
     size: usize,
 }
 
+/// The records that share a delivery.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Deliveries {
+    PerBatch,
+    PerRecord,
+}
+
 /// The topics of a call, each once.
 type Topics<'r, 'v> = Vec<(&'r str, &'v Arc<TopicView>)>;
 
@@ -56,6 +65,23 @@ impl Producer {
     /// Each record costs less than with [`Self::send`]. A handle [with tracing](Self::with_tracing) adds no record
     /// here, because each one needs its own span.
     pub fn send_ready<R: Outgoing>(&self, records: &[R]) -> Sent {
+        self.add_ready(records, Deliveries::PerBatch)
+    }
+
+    /// Adds the first record as [`Self::send`] does, and at a lower cost those after it that need no wait. Returns a
+    /// delivery for each record that was added; call it again with the others. A dropped future has added none.
+    ///
+    /// # Errors
+    /// Those of [`Self::send`] for the first record.
+    pub async fn send_some(&self, records: &[ProducerRecord<'_>]) -> Result<Vec<Delivery>, Error> {
+        let ready = self.add_ready(records, Deliveries::PerRecord).deliveries;
+        match records.first() {
+            Some(first) if ready.is_empty() => Ok(vec![self.send(*first).await?]),
+            _ => Ok(ready.into_iter().map(|(_, delivery)| delivery).collect()),
+        }
+    }
+
+    fn add_ready<R: Outgoing>(&self, records: &[R], deliveries: Deliveries) -> Sent {
         let mut sent = Sent::default();
         let Some(first) = records.first().and_then(Outgoing::record) else { return sent };
         let shared = &self.inner.shared;
@@ -66,7 +92,7 @@ impl Producer {
         let view = shared.cluster.view();
         let Some(topic) = view.topic(first.topic) else { return sent };
         let (mut topics, mut ready) = (vec![(first.topic, topic)], Vec::new());
-        let call = shared.accumulator.lock().begin_call();
+        let call = (deliveries == Deliveries::PerBatch).then(|| shared.accumulator.lock().begin_call());
         loop {
             let rest = records.iter().skip(sent.records).take(RECORDS_A_LOCK);
             ready.clear();
@@ -101,33 +127,41 @@ impl Producer {
         if !has_partition(topic, &record) {
             return None;
         }
-        if record.partition.is_none()
-            && let Some(key) = outgoing.partition_key().or(record.key)
-        {
-            record.partition = Some(partition_of_key(key, i32::try_from(topic.partitions.len()).ok()?));
+        if record.partition.is_none() {
+            let partitions = i32::try_from(topic.partitions.len()).ok()?;
+            record.partition = match outgoing.partition_key() {
+                Some(key) => Some(partition_of_key(key, partitions)),
+                None => required_partition(self.inner.shared.config.partitioner, record.key, partitions),
+            };
         }
         Some(Ready { record, topic: place, size })
     }
 
-    /// Adds records to batches, with one lock. Returns whether all of them are added.
-    fn add(&self, call: u64, ready: &[Ready<'_>], topics: &Topics<'_, '_>, sent: &mut Sent) -> bool {
+    /// Adds records to batches, with one lock. Returns whether all of them are added. With the number of a `call`, its
+    /// records in one batch share a delivery.
+    fn add(&self, call: Option<u64>, ready: &[Ready<'_>], topics: &Topics<'_, '_>, sent: &mut Sent) -> bool {
         let shared = &self.inner.shared;
-        let bytes = ready.iter().map(|ready| ready.size).sum::<usize>();
+        let sums = ready.iter().scan(0, |sum, ready| {
+            *sum += ready.size;
+            Some(*sum)
+        });
+        let free = self.inner.memory.available_permits();
+        let bytes = sums.take_while(|sum| *sum <= free).last().unwrap_or(0);
         let memory =
             u32::try_from(bytes).ok().map(|bytes| Arc::clone(&self.inner.memory).try_acquire_many_owned(bytes));
         let Some(Ok(mut memory)) = memory else { return false };
-        let (mut wakes, end) = (false, sent.records + ready.len());
+        let (mut wakes, end, mut now_ms) = (false, sent.records + ready.len(), None);
         let mut accumulator = shared.accumulator.lock();
         for Ready { record, topic, size } in ready {
             let Some((own, (_, topic))) = memory.split(*size).zip(topics.get(*topic)) else { break };
             let partition = choose(shared.config.partitioner, &mut accumulator, record, topic, *size);
-            let timestamp_ms = record.timestamp_ms.unwrap_or_else(time::wall_clock_ms);
+            let timestamp_ms = record.timestamp_ms.unwrap_or_else(|| *now_ms.get_or_insert_with(time::wall_clock_ms));
             let deliver = |open: &mut OpenBatch, index| {
-                let known = open.delivery.filter(|(of, _)| *of == call);
+                let known = open.delivery.filter(|(of, _)| Some(*of) == call);
                 match known.and_then(|(_, place)| sent.deliveries.get_mut(place)) {
                     Some((_, delivery)) => (delivery.index, delivery.timestamp_ms) = (index, timestamp_ms),
                     None => {
-                        open.delivery = Some((call, sent.deliveries.len()));
+                        open.delivery = call.map(|call| (call, sent.deliveries.len()));
                         let (topic, outcome) = (Arc::clone(&topic.name), open.completion().subscribe());
                         let delivery =
                             Delivery { topic, partition, first: index, index, timestamp_ms, outcome, span: None };

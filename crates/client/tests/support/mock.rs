@@ -383,6 +383,7 @@ impl Mock {
             .map(|r| String::from_utf8(r.expect("a record").value.expect("a value").to_vec()).expect("text"));
         let values: Vec<String> = values.collect();
         let header = BatchHeader::read(partition.records.bytes()).expect("a batch");
+        let base_offset = self.with(|s| s.produced.len() as i64);
         let error = self.with(|s| {
             if header.is_transactional() {
                 let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
@@ -395,6 +396,7 @@ impl Mock {
             let partition = m::produce_response::PartitionProduceResponse {
                 index: partition.index,
                 error_code: error.map_or(0, ErrorCode::code),
+                base_offset,
                 ..Default::default()
             };
             let topic = m::produce_response::TopicProduceResponse {
