@@ -2,13 +2,15 @@
 //!
 //! [`read`] and [`decode`] take a whole file; [`Lines`] takes a stream.
 
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 /// The error message for a file in UTF-16.
 pub const UTF_16: &str = "the file is UTF-16: save it as UTF-8";
 /// Maximum length of a line of a stream.
 const MAX_LINE_BYTES: usize = 1 << 30;
+/// Most lines of one of [`Lines::batches`].
+const BATCH_LINES: usize = 512;
 
 /// Whether a text begins like UTF-16: with its byte order mark, or with an ASCII character of two bytes.
 #[must_use]
@@ -104,7 +106,7 @@ impl<R: BufRead> Lines<R> {
                 self.input.consume(1);
                 continue;
             }
-            let at = memchr::memchr2(b'\n', if self.ends_at_cr { b'\r' } else { b'\n' }, buffer);
+            let at = line_end(buffer, self.ends_at_cr);
             let (part, rest) = buffer.split_at(at.unwrap_or(buffer.len()));
             if line.len() + part.len() > MAX_LINE_BYTES {
                 return Err(invalid(&format!("a line is longer than {MAX_LINE_BYTES} bytes")));
@@ -122,6 +124,33 @@ impl<R: BufRead> Lines<R> {
         }
         Ok((end.is_some() || !line.is_empty()).then_some(line))
     }
+}
+
+impl<R: Read> Lines<BufReader<R>> {
+    /// The lines in groups that have arrived together: no line waits for the input of a later one. A group has one line
+    /// of any length, and at most the content of the buffer after it.
+    pub fn batches(mut self) -> impl Iterator<Item = io::Result<Vec<Vec<u8>>>> {
+        std::iter::from_fn(move || {
+            let mut batch = Vec::new();
+            while batch.is_empty() || batch.len() < BATCH_LINES && self.has_buffered_line() {
+                match self.next()? {
+                    Ok(line) => batch.push(line),
+                    Err(error) => return Some(Err(error)),
+                }
+            }
+            Some(Ok(batch))
+        })
+    }
+
+    fn has_buffered_line(&self) -> bool {
+        let buffer = self.input.buffer();
+        let rest = buffer.strip_prefix(b"\n").filter(|_| self.previous_end == Some(b'\r')).unwrap_or(buffer);
+        line_end(rest, self.ends_at_cr).is_some()
+    }
+}
+
+fn line_end(bytes: &[u8], ends_at_cr: bool) -> Option<usize> {
+    memchr::memchr2(b'\n', if ends_at_cr { b'\r' } else { b'\n' }, bytes)
 }
 
 impl<R: BufRead> Iterator for Lines<R> {
@@ -148,6 +177,15 @@ mod tests {
             }
         }
         assert_eq!(Lines::new("\u{feff}".as_bytes()).count(), 0);
+    }
+
+    #[test]
+    fn a_batch_has_the_lines_that_have_arrived() {
+        let input = b"a\r\nb\r\n".chain(&b"c\r"[..]).chain(&b"\nd\n\ne"[..]).chain(&b"f"[..]);
+        let batches = Vec::from_iter(Lines::new(BufReader::new(input)).batches().map(|b| b.unwrap().join(&b'|')));
+        assert_eq!(batches, ["a|b", "c", "d|", "ef"].map(str::as_bytes));
+        let empty_lines = Lines::new(BufReader::new(&[b'\n'; BATCH_LINES + 1][..]));
+        assert_eq!(Vec::from_iter(empty_lines.batches().map(|batch| batch.unwrap().len())), [BATCH_LINES, 1]);
     }
 
     #[test]

@@ -157,14 +157,23 @@ impl Codec {
 /// JSON without white space between its parts.
 #[must_use]
 pub fn compact(json: &RawValue) -> Vec<u8> {
+    let json = json.get().as_bytes();
+    let (mut kept, mut start) = (Vec::with_capacity(json.len()), 0);
     let (mut in_string, mut is_escaped) = (false, false);
-    let keep = |byte: &u8| {
-        let kept = in_string || !byte.is_ascii_whitespace();
-        in_string ^= *byte == b'"' && !is_escaped;
-        is_escaped = in_string && *byte == b'\\' && !is_escaped;
-        kept
-    };
-    json.get().bytes().filter(keep).collect()
+    for (at, byte) in json.iter().enumerate() {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => in_string = !in_string,
+            b' ' | b'\t' | b'\n' | b'\r' if !in_string => {
+                kept.extend_from_slice(&json[start..at]);
+                start = at + 1;
+            }
+            _ => {}
+        }
+    }
+    kept.extend_from_slice(&json[start..]);
+    kept
 }
 
 #[cfg(test)]

@@ -38,26 +38,45 @@ pub(crate) fn bytes(
     }
 }
 
-/// Gives a record to the producer. The topic has this number of partitions. A record for a further one is refused,
-/// because the producer would wait until that partition is created.
-pub(crate) async fn send(proxy: &Proxy, topic: &str, partitions: usize, record: &Record) -> Result<Delivery, Error> {
-    let is_missing = |partition: &i32| usize::try_from(*partition).is_ok_and(|partition| partition >= partitions);
-    if let Some(partition) = record.partition.filter(is_missing)
-        && proxy.topic(topic).await.is_ok_and(|topic| topic.is_none_or(|topic| topic.partition(partition).is_none()))
-    {
-        return Err(Error::IllegalState(format!("topic {topic} has no partition {partition}")));
-    }
-    let headers: Vec<(&str, Option<&[u8]>)> =
-        record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
-    let record = ProducerRecord {
+/// Gives records to the producer, and returns an outcome for each. The topic has this number of partitions. A record
+/// for a further one is refused, because the producer would wait until that partition is created.
+pub(crate) async fn send(
+    proxy: &Proxy,
+    topic: &str,
+    partitions: usize,
+    records: Vec<Record>,
+) -> Vec<Result<Delivery, Error>> {
+    let headers =
+        Vec::from_iter(records.iter().map(|record| {
+            Vec::from_iter(record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())))
+        }));
+    let records = Vec::from_iter(records.iter().zip(&headers).map(|(record, headers)| ProducerRecord {
         topic,
         partition: record.partition,
         key: record.key.as_deref(),
         value: record.value.as_deref(),
-        headers: &headers,
+        headers,
         timestamp_ms: record.timestamp_ms,
-    };
-    proxy.producer.send(record).await
+    }));
+    let is_missing = |partition: &i32| usize::try_from(*partition).is_ok_and(|partition| partition >= partitions);
+    let mut sent = Vec::with_capacity(records.len());
+    // Only the first record of a call of `send_some` can wait for its partition.
+    while let Some(first) = records.get(sent.len()) {
+        if let Some(partition) = first.partition.filter(is_missing)
+            && proxy
+                .topic(topic)
+                .await
+                .is_ok_and(|topic| topic.is_none_or(|topic| topic.partition(partition).is_none()))
+        {
+            sent.push(Err(Error::IllegalState(format!("topic {topic} has no partition {partition}"))));
+            continue;
+        }
+        match proxy.producer.send_some(&records[sent.len()..]).await {
+            Ok(deliveries) => sent.extend(deliveries.into_iter().map(Ok)),
+            Err(error) => sent.push(Err(error)),
+        }
+    }
+    sent
 }
 
 /// Waits until a record is written, and counts it.

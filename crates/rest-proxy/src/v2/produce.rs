@@ -130,6 +130,15 @@ impl Outcomes {
 }
 
 #[derive(Deserialize)]
+#[serde(field_identifier, rename_all = "lowercase")]
+enum Member {
+    Partition,
+    Key,
+    Value,
+    Unknown(String),
+}
+
+#[derive(Deserialize)]
 struct Partition(#[serde(deserialize_with = "integer")] Option<i32>);
 
 impl<'de: 'b, 'b> Deserialize<'de> for Given<'b> {
@@ -144,12 +153,12 @@ impl<'de: 'b, 'b> Deserialize<'de> for Given<'b> {
 
             fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Given<'de>, A::Error> {
                 let mut given = Given::default();
-                while let Some(name) = members.next_key::<String>()? {
-                    match name.as_str() {
-                        "partition" => given.partition = members.next_value::<Partition>()?.0,
-                        "key" => given.key = Some(members.next_value()?),
-                        "value" => given.value = Some(members.next_value()?),
-                        _ => {
+                while let Some(member) = members.next_key()? {
+                    match member {
+                        Member::Partition => given.partition = members.next_value::<Partition>()?.0,
+                        Member::Key => given.key = Some(members.next_value()?),
+                        Member::Value => given.value = Some(members.next_value()?),
+                        Member::Unknown(name) => {
                             members.next_value::<IgnoredAny>()?;
                             given.unknown = Some(name);
                         }
@@ -169,10 +178,7 @@ pub(super) async fn produce(call: Call<'_>, topic: &str, partition: Option<&str>
     let mut counted = Counted::default();
     let (records, schemas) = records(&proxy, topic, partition, format, &call.body, &mut counted).await?;
     let partitions = proxy.writable(topic).await?.ok_or_else(Fault::no_topic)?.partitions.len();
-    let mut sent = Vec::with_capacity(records.len());
-    for record in records {
-        sent.push(produce::send(&proxy, topic, partitions, &record).await);
-    }
+    let sent = produce::send(&proxy, topic, partitions, records).await;
     // The producer has the records now.
     drop(call);
     let mut outcomes = Outcomes::new();

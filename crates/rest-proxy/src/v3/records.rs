@@ -169,7 +169,7 @@ async fn send_parsed(proxy: &Proxy, topic: &str, request: Request<'_>) -> Result
     let (value, shown_value) = data(proxy, topic, request.value.as_ref(), false).await?;
     let headers = request.headers.into_iter().map(header).collect::<Result<_, _>>()?;
     let record = Record { partition: request.partition_id, key, value, headers, timestamp_ms: request.timestamp };
-    let delivery = produce::send(proxy, topic, partitions, &record).await;
+    let delivery = produce::send(proxy, topic, partitions, vec![record]).await.remove(0);
     Ok(Sent { delivery, traffic: Arc::clone(&proxy.traffic), key: shown_key, value: shown_value })
 }
 

@@ -40,8 +40,8 @@ use file::FileArgs;
 use input::{Input, Line};
 use source::Source;
 
-/// Records sent and not yet acknowledged.
-const DELIVERIES_AHEAD: usize = 16_384;
+/// Groups of records that are sent and not yet acknowledged.
+const DELIVERIES_AHEAD: usize = 32;
 /// Time for the last records at the end of the input: more than `delivery.timeout.ms`, after which each has failed.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(130);
 /// The same after a signal. Container runtimes kill a process after ten seconds.
@@ -50,6 +50,9 @@ const STOP_PATIENCE: Duration = Duration::from_secs(8);
 const LOOK_UP_PATIENCE: Duration = Duration::from_secs(5);
 /// The arguments that describe lines, and therefore conflict with a file.
 const LINE_ARGUMENTS: [&str; 5] = ["records", "json", "key_separator", "key", "null_values"];
+
+/// The deliveries of records that were sent together, each with the number of its line.
+type Sent = Vec<(u64, Delivery)>;
 
 /// When a record counts as written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
@@ -271,7 +274,7 @@ async fn close(producer: Producer, interrupts: &Interrupts) -> Result<(), Error>
 async fn send_lines(
     args: &ProduceArgs,
     producer: &Producer,
-    deliveries: mpsc::Sender<(u64, Delivery)>,
+    deliveries: mpsc::Sender<Sent>,
     progress: &Progress,
 ) -> anyhow::Result<()> {
     let mut input = Input::new(args, producer.cluster()).await?;
@@ -310,23 +313,33 @@ async fn send_lines(
     input.order = input::Order::default();
     let mut number = if is_reversed { count + 1 } else { 0 };
     loop {
-        let line = tokio::select! {
+        let batch = tokio::select! {
             biased;
             // The first failure closes the queue, and must be reported even if no further line comes.
             () = deliveries.closed() => return Ok(()),
-            line = lines.recv() => line,
+            batch = lines.recv() => batch,
         };
-        let Some(line) = line else { return Ok(()) };
-        let line = line.context("cannot read standard input")?;
-        number = if is_reversed { number.saturating_sub(1) } else { number + 1 };
-        let was_ordered = !input.order.has_descent;
-        let Some(record) = input.record(number, &line).await? else { continue };
-        if was_ordered && input.order.has_descent {
-            output::note(&format!(
-                "warning: line {number} is older than an earlier line for the same partition but is written after it"
-            ));
+        let Some(batch) = batch else { return Ok(()) };
+        let batch = batch.context("cannot read standard input")?;
+        let (mut records, mut invalid) = (Vec::with_capacity(batch.len()), None);
+        for line in &batch {
+            number = if is_reversed { number.saturating_sub(1) } else { number + 1 };
+            let was_ordered = !input.order.has_descent;
+            match input.record(number, line).await {
+                Ok(record) => records.extend(record.map(|record| (number, record))),
+                Err(error) => {
+                    invalid = Some(error);
+                    break;
+                }
+            }
+            if was_ordered && input.order.has_descent {
+                output::note(&format!(
+                    "warning: line {number} is older than an earlier line for the same partition but is written after it"
+                ));
+            }
         }
-        send(args, producer, &deliveries, progress, number, record).await?;
+        send(args, producer, &deliveries, progress, &records).await?;
+        invalid.map_or(Ok(()), Err)?;
     }
 }
 
@@ -334,7 +347,7 @@ async fn send_lines(
 async fn send_rows(
     args: &ProduceArgs,
     producer: &Producer,
-    deliveries: &mpsc::Sender<(u64, Delivery)>,
+    deliveries: &mpsc::Sender<Sent>,
     progress: &Progress,
     reader: file::Reader,
 ) -> anyhow::Result<()> {
@@ -350,46 +363,53 @@ async fn send_rows(
         if args.import.is_some() && progress.creates_topic.swap(false, Ordering::Relaxed) {
             create_topic(producer, &args.topic).await?;
         }
-        for row in batch {
+        let records = Vec::from_iter(batch.into_iter().map(|row| {
             let (key, value) = (row.key.map(Into::into), Some(row.value.into()));
-            let record = Line { key, value, headers: headers.clone(), ..Line::default() };
-            send(args, producer, deliveries, progress, row.line, record).await?;
-        }
+            (row.line, Line { key, value, headers: headers.clone(), ..Line::default() })
+        }));
+        send(args, producer, deliveries, progress, &records).await?;
     }
     Ok(())
 }
 
-/// Sends the record of a line, unless an earlier record has failed. `number` is 0 in a binary file.
+/// Sends the records of lines, unless an earlier record has failed. A line's number is 0 in a binary file.
 async fn send(
     args: &ProduceArgs,
     producer: &Producer,
-    deliveries: &mpsc::Sender<(u64, Delivery)>,
+    deliveries: &mpsc::Sender<Sent>,
     progress: &Progress,
-    number: u64,
-    record: Line<'_>,
+    lines: &[(u64, Line<'_>)],
 ) -> anyhow::Result<()> {
-    let headers: Vec<(&str, Option<&[u8]>)> =
-        record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
-    let record = ProducerRecord {
+    let headers =
+        Vec::from_iter(lines.iter().map(|(_, line)| {
+            Vec::from_iter(line.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())))
+        }));
+    let records = Vec::from_iter(lines.iter().zip(&headers).map(|((_, line), headers)| ProducerRecord {
         topic: &args.topic,
-        partition: args.partition.or(record.partition),
-        key: record.key.as_deref(),
-        value: record.value.as_deref(),
-        headers: &headers,
-        timestamp_ms: record.timestamp_ms,
-    };
-    // Reserve the place first: a record that was sent must be counted. The first failure closes the queue.
-    let Ok(place) = deliveries.reserve().await else { return Ok(()) };
-    let position = || match number {
-        0 => format!("record {}", progress.sent.load(Ordering::Relaxed) + 1),
-        line => format!("line {line}"),
-    };
-    let waited_for = || format!("{} to accept {}", args.topic, position());
-    let delivery = output::announced(waited_for, producer.send(record)).await.with_context(position)?;
-    if progress.sent.fetch_add(1, Ordering::Relaxed) == 0 && progress.creates_topic.load(Ordering::Relaxed) {
-        output::note(&format!("created topic {}", args.topic));
+        partition: args.partition.or(line.partition),
+        key: line.key.as_deref(),
+        value: line.value.as_deref(),
+        headers,
+        timestamp_ms: line.timestamp_ms,
+    }));
+    let mut next = 0;
+    while let Some(&(number, _)) = lines.get(next) {
+        // Reserve the place first: a record that was sent must be counted. The first failure closes the queue.
+        let Ok(place) = deliveries.reserve().await else { break };
+        let position = || match number {
+            0 => format!("record {}", progress.sent.load(Ordering::Relaxed) + 1),
+            line => format!("line {line}"),
+        };
+        let waited_for = || format!("{} to accept {}", args.topic, position());
+        let sent = output::announced(waited_for, producer.send_some(&records[next..])).await.with_context(position)?;
+        let is_first = progress.sent.fetch_add(sent.len() as u64, Ordering::Relaxed) == 0;
+        if is_first && progress.creates_topic.load(Ordering::Relaxed) {
+            output::note(&format!("created topic {}", args.topic));
+        }
+        let sent = Vec::from_iter(lines[next..].iter().map(|(number, _)| *number).zip(sent));
+        next += sent.len();
+        place.send(sent);
     }
-    place.send((number, delivery));
     Ok(())
 }
 
@@ -419,7 +439,7 @@ async fn size_limits(args: &ProduceArgs, producer: &Producer) -> anyhow::Result<
 
 /// Waits for deliveries in the order of sending, and counts them. The first failure closes the queue to new records.
 async fn report(
-    mut deliveries: mpsc::Receiver<(u64, Delivery)>,
+    mut deliveries: mpsc::Receiver<Sent>,
     verbose: bool,
     is_typed: bool,
     progress: Arc<Progress>,
@@ -427,25 +447,24 @@ async fn report(
     let mut outcomes = Outcomes::default();
     // Created at the first delivery, so that it does not overwrite the messages of the validation.
     let mut counter = None;
-    while let Some((line, delivery)) = deliveries.recv().await {
-        let at = match delivery.wait().await {
-            Ok(at) => at,
-            Err(error) => {
-                deliveries.close();
-                outcomes.add(line, Some(error));
-                continue;
+    while let Some(sent) = deliveries.recv().await {
+        for (line, delivery) in sent {
+            match delivery.wait().await {
+                Ok(at) => {
+                    outcomes.add(line, None);
+                    progress.written.store(outcomes.written(), Ordering::Relaxed);
+                    if verbose {
+                        output::note(&format!("{}-{} offset {}", at.topic, at.partition, at.offset));
+                    }
+                }
+                Err(error) => {
+                    deliveries.close();
+                    outcomes.add(line, Some(error));
+                }
             }
-        };
-        outcomes.add(line, None);
-        let written = progress.written.fetch_add(1, Ordering::Relaxed) + 1;
+        }
         let counter = counter.get_or_insert_with(|| output::counter("records written", !verbose && !is_typed));
-        // Each update reads the clock.
-        if written.is_multiple_of(64) || deliveries.is_empty() {
-            counter.set_position(written);
-        }
-        if verbose {
-            output::note(&format!("{}-{} offset {}", at.topic, at.partition, at.offset));
-        }
+        counter.set_position(outcomes.written());
     }
     if let Some(counter) = counter {
         counter.finish_and_clear();
@@ -456,12 +475,13 @@ async fn report(
 /// Makes the records of all lines without sending them. Returns the number of lines.
 async fn validate(source: &Source<'_>, input: &mut Input<'_>, limits: &SizeLimits) -> anyhow::Result<u64> {
     let (mut lines, mut number) = (source.lines(false)?, 0);
-    while let Some(line) = lines.recv().await {
-        number += 1;
-        let line = line.context("cannot read standard input")?;
-        let Some(record) = input.record(number, &line).await? else { continue };
-        let checked = limits.check(record.key.as_deref(), record.value.as_deref(), &record.headers);
-        checked.map_err(|cause| anyhow::anyhow!("line {number}: {cause}"))?;
+    while let Some(batch) = lines.recv().await {
+        for line in batch.context("cannot read standard input")? {
+            number += 1;
+            let Some(record) = input.record(number, &line).await? else { continue };
+            let checked = limits.check(record.key.as_deref(), record.value.as_deref(), &record.headers);
+            checked.map_err(|cause| anyhow::anyhow!("line {number}: {cause}"))?;
+        }
     }
     Ok(number)
 }

@@ -16,8 +16,9 @@ use super::{is_true, properties};
 use crate::connect::Connect;
 use crate::options::parse;
 
-/// Lines that are read ahead of the producer.
-const LINES_AHEAD: usize = 1000;
+/// The size of a read, and the batches of lines that are read ahead of the producer.
+const READ_BYTES: usize = 64 << 10;
+const BATCHES_AHEAD: usize = 4;
 /// Records whose outcome is not known yet.
 const DELIVERIES_AHEAD: usize = 10_000;
 /// How long the last records may take.
@@ -131,45 +132,64 @@ async fn send_lines(
 ) -> anyhow::Result<()> {
     let mut lines = stdin_lines()?;
     let mut number = 0_u64;
-    while let Some(line) = lines.recv().await {
-        number += 1;
-        let parts = reader.split(&line?, number)?;
-        let headers: Vec<(&str, Option<&[u8]>)> =
-            parts.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref().map(str::as_bytes))).collect();
-        let record = ProducerRecord {
-            topic: &options.topic,
-            partition: None,
-            key: parts.key.as_deref().map(str::as_bytes),
-            value: parts.value.as_deref().map(str::as_bytes),
-            headers: &headers,
-            timestamp_ms: None,
-        };
-        let delivery = producer.send(record).await?;
-        if options.sync {
-            delivery.wait().await?;
-        } else {
-            deliveries.push_back(delivery);
-            if deliveries.len() > DELIVERIES_AHEAD
-                && let Some(first) = deliveries.pop_front()
-            {
-                tell_failure(first).await;
-            }
+    while let Some(batch) = lines.recv().await {
+        let mut parts = Vec::new();
+        let split = batch?.into_iter().try_for_each(|line| {
+            number += 1;
+            parts.push(reader.split(str::from_utf8(&line)?, number)?);
+            anyhow::Ok(())
+        });
+        // The lines before an invalid one are written.
+        send(options, producer, &parts, deliveries).await?;
+        split?;
+    }
+    Ok(())
+}
+
+async fn send(
+    options: &Options,
+    producer: &Producer,
+    lines: &[Parts],
+    deliveries: &mut VecDeque<Delivery>,
+) -> anyhow::Result<()> {
+    let headers = Vec::from_iter(lines.iter().map(|parts| {
+        Vec::from_iter(parts.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref().map(str::as_bytes))))
+    }));
+    let records = Vec::from_iter(lines.iter().zip(&headers).map(|(parts, headers)| ProducerRecord {
+        key: parts.key.as_deref().map(str::as_bytes),
+        value: parts.value.as_deref().map(str::as_bytes),
+        headers,
+        topic: &options.topic,
+        ..ProducerRecord::default()
+    }));
+    if options.sync {
+        for record in records {
+            producer.send(record).await?.wait().await?;
+        }
+        return Ok(());
+    }
+    let mut next = 0;
+    while next < records.len() {
+        let sent = producer.send_some(&records[next..]).await?;
+        next += sent.len();
+        deliveries.extend(sent);
+        for delivery in deliveries.drain(..deliveries.len().saturating_sub(DELIVERIES_AHEAD)) {
+            tell_failure(delivery).await;
         }
     }
     Ok(())
 }
 
 /// Reads lines in a thread, because a terminal can block for ever.
-fn stdin_lines() -> anyhow::Result<mpsc::Receiver<io::Result<String>>> {
-    let (sender, receiver) = mpsc::channel(LINES_AHEAD);
+fn stdin_lines() -> anyhow::Result<mpsc::Receiver<io::Result<Vec<Vec<u8>>>>> {
+    let (sender, receiver) = mpsc::channel(BATCHES_AHEAD);
     let is_terminal = io::stdin().is_terminal();
     let prompt = move || is_terminal.then(|| io::stdout().write_all(b">").and_then(|()| io::stdout().flush()));
     task::thread("stdin", move || {
         prompt();
-        for line in ottla_config::text::Lines::new(io::stdin().lock()) {
-            let line = line.and_then(|line| String::from_utf8(line).map_err(io::Error::other));
-            let is_last = line.is_err();
-            if sender.blocking_send(line).is_err() || is_last {
+        for batch in ottla_config::text::Lines::new(io::BufReader::with_capacity(READ_BYTES, io::stdin())).batches() {
+            let is_last = batch.is_err();
+            if sender.blocking_send(batch).is_err() || is_last {
                 return;
             }
             prompt();
@@ -222,7 +242,7 @@ impl Reader {
 
     fn split(&self, line: &str, number: u64) -> anyhow::Result<Parts> {
         let part = |rest: &mut &str, wanted: bool, mark: &str, name: &str| -> anyhow::Result<Option<String>> {
-            match rest.split_once(mark).filter(|_| wanted) {
+            match wanted.then(|| rest.split_once(mark)).flatten() {
                 Some((part, after)) => {
                     let part = part.to_owned();
                     *rest = &rest[rest.len() - after.len()..];

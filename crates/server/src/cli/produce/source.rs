@@ -7,10 +7,12 @@ use ottla_env::task;
 use rustix::fs::{FileType, SeekFrom, fstat, seek, tell};
 use tokio::sync::mpsc;
 
-/// Lines read ahead.
-const LINES_AHEAD: usize = 1024;
+/// The size of a read, and the batches of lines that are read ahead.
+const READ_BYTES: usize = 64 << 10;
+const BATCHES_AHEAD: usize = 4;
 
-type Line = io::Result<Vec<u8>>;
+/// Lines that have arrived together.
+type Batch = io::Result<Vec<Vec<u8>>>;
 
 /// The lines to write.
 #[derive(Debug)]
@@ -35,29 +37,29 @@ impl<'a> Source<'a> {
     }
 
     /// Reads the lines; an earlier read must have ended. Only repeatable text can be reversed.
-    pub(super) fn lines(&self, is_reversed: bool) -> io::Result<mpsc::Receiver<Line>> {
-        let mut arguments: Vec<Line> = self.arguments.iter().map(|line| Ok(line.clone().into_bytes())).collect();
+    pub(super) fn lines(&self, is_reversed: bool) -> io::Result<mpsc::Receiver<Batch>> {
+        let mut arguments = Vec::from_iter(self.arguments.iter().map(|line| line.clone().into_bytes()));
         if is_reversed {
             arguments.reverse();
         }
         let input = match self.file {
-            _ if !arguments.is_empty() => return in_thread(arguments.into_iter()),
+            _ if !arguments.is_empty() => return in_thread(std::iter::once(Ok(arguments))),
             Some((start, end)) if is_reversed => return in_thread(backwards(start, end)),
             Some((start, _)) => seek(io::stdin(), SeekFrom::Start(start)).map(|_| io::stdin())?,
             None => io::stdin(),
         };
-        let input = io::BufReader::new(input);
-        in_thread(if self.is_text { Lines::new(input) } else { Lines::of_bytes(input) })
+        let input = io::BufReader::with_capacity(READ_BYTES, input);
+        in_thread(if self.is_text { Lines::new(input) } else { Lines::of_bytes(input) }.batches())
     }
 }
 
 /// Reads lines in a thread, because a terminal can block for ever.
-fn in_thread(lines: impl Iterator<Item = Line> + Send + 'static) -> io::Result<mpsc::Receiver<Line>> {
-    let (sender, receiver) = mpsc::channel(LINES_AHEAD);
+fn in_thread(batches: impl Iterator<Item = Batch> + Send + 'static) -> io::Result<mpsc::Receiver<Batch>> {
+    let (sender, receiver) = mpsc::channel(BATCHES_AHEAD);
     task::thread("stdin", move || {
-        for line in lines {
-            let failed = line.is_err();
-            if sender.blocking_send(line).is_err() || failed {
+        for batch in batches {
+            let failed = batch.is_err();
+            if sender.blocking_send(batch).is_err() || failed {
                 return;
             }
         }
@@ -66,11 +68,17 @@ fn in_thread(lines: impl Iterator<Item = Line> + Send + 'static) -> io::Result<m
 }
 
 /// The lines of a part of standard input, the last one first.
-fn backwards(start: u64, end: u64) -> impl Iterator<Item = Line> {
-    let lines = Lines::new(io::BufReader::new(Backwards { start, end, next: 0 })).enumerate();
-    // The final line end of the file comes first, and begins no line.
-    let lines = lines.filter(|(i, line)| *i > 0 || !line.as_ref().is_ok_and(Vec::is_empty));
-    lines.map(|(_, line)| line.map(|line| line.into_iter().rev().collect()))
+fn backwards(start: u64, end: u64) -> impl Iterator<Item = Batch> {
+    let lines = Lines::new(io::BufReader::with_capacity(READ_BYTES, Backwards { start, end, next: 0 }));
+    lines.batches().enumerate().map(|(number, batch)| {
+        let mut batch = batch?;
+        // The final line end of the file comes first, and begins no line.
+        if number == 0 && batch.first().is_some_and(Vec::is_empty) {
+            batch.remove(0);
+        }
+        batch.iter_mut().for_each(|line| line.reverse());
+        Ok(batch)
+    })
 }
 
 /// The bytes of a part of standard input, the last one first. CRLF becomes a space and LF, so it stays one line end.
