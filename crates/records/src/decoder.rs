@@ -203,8 +203,10 @@ impl<'r, H> Raw<'r, H> {
 pub(crate) fn content(bytes: &[u8]) -> Content {
     let Ok(text) = std::str::from_utf8(bytes) else { return Content::Bytes(Bytes::copy_from_slice(bytes)) };
     // Text may contain escape characters, because log lines have colours.
-    let is_foreign = |c: char| c.is_ascii_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{1b}');
-    match text.contains(is_foreign) {
+    let is_foreign = |byte: &u8| byte.is_ascii_control() && !matches!(byte, b'\t' | b'\n' | b'\r' | 0x1b);
+    // A loop without an early exit compiles to SIMD instructions.
+    let has_control = bytes.iter().fold(false, |any, byte| any | (*byte < b' ') | (*byte == 0x7f));
+    match has_control && bytes.iter().any(is_foreign) {
         true => Content::Bytes(Bytes::copy_from_slice(bytes)),
         false => Content::Text(text.to_owned()),
     }
@@ -229,11 +231,21 @@ impl Part {
     /// The value as a tree: data of a schema, or JSON. `None` for other text, for bytes and for null.
     #[must_use]
     pub fn tree(&self) -> Option<Cow<'_, Tree>> {
+        self.tree_with(None)
+    }
+
+    /// As [`Self::tree`], but a JSON object may lack all members but one.
+    pub(crate) fn tree_with(&self, member: Option<&str>) -> Option<Cow<'_, Tree>> {
         match &self.content {
             Content::Tree(tree) => Some(Cow::Borrowed(tree)),
             Content::Text(text) => {
                 let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-                text.trim_start().starts_with(['{', '[']).then(|| Tree::parse(text).ok())?.map(Cow::Owned)
+                match (text.trim_start().as_bytes().first()?, member) {
+                    (b'{', Some(name)) => Tree::parse_member(text, name),
+                    (b'{' | b'[', _) => Tree::parse(text).ok(),
+                    _ => None,
+                }
+                .map(Cow::Owned)
             }
             _ => None,
         }

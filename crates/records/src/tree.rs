@@ -58,6 +58,24 @@ impl Tree {
         })
     }
 
+    /// Validates a JSON object, and returns it with only the members of one name.
+    pub(crate) fn parse_member(text: &str, name: &str) -> Option<Self> {
+        let Node::Object(mut members) = reader::parse::<_, STANDARD>(text).ok()? else { return None };
+        members.retain(|(own, _)| own == name);
+        Self::from_node(Node::Object(members))
+    }
+
+    fn from_node(node: Node<'_>) -> Option<Self> {
+        match node {
+            Node::Array(elements) => elements.into_iter().map(Self::from_node).collect::<Option<_>>().map(Self::List),
+            Node::Object(members) => {
+                let members = members.into_iter().map(|(name, value)| Some((name.into(), Self::from_node(value)?)));
+                members.collect::<Option<_>>().map(Self::Object)
+            }
+            scalar => Self::from_scalar(scalar),
+        }
+    }
+
     /// A text.
     #[must_use]
     pub fn text(text: impl Into<String>) -> Self {

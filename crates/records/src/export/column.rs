@@ -9,6 +9,8 @@ use crate::tree::Tree;
 pub(super) const PRECISION: u32 = 38;
 /// Numbers with more decimal places are treated as floating-point numbers, if that changes no digit.
 const MAX_INFERRED_SCALE: u32 = 9;
+/// A double keeps any number with this many digits.
+const DOUBLE_DIGITS: usize = f64::DIGITS as usize;
 const MICROSECONDS: Scale = Scale { nanos: 1_000 };
 
 /// The type of a Parquet column. Dates and times are given as ISO 8601 text.
@@ -26,15 +28,36 @@ pub enum ColumnType {
 
 impl ColumnType {
     /// The stored value, for a type that is stored as an integer.
-    pub(super) fn integer(self, value: &Tree) -> Option<i64> {
-        match (self, value) {
-            (Self::Integer, Tree::Number(text)) => text.parse().ok(),
-            (Self::Date, Tree::Text(text)) => clock::read_date(text),
-            (Self::Time, Tree::Text(text)) => clock::read_time_of_day(text, MICROSECONDS),
-            (Self::Timestamp { .. }, Tree::Text(text)) => clock::read_date_time(text, MICROSECONDS),
+    pub(super) fn integer(self, text: &str) -> Option<i64> {
+        match self {
+            Self::Integer => text.parse().ok(),
+            Self::Date => clock::read_date(text),
+            Self::Time => clock::read_time_of_day(text, MICROSECONDS),
+            Self::Timestamp { .. } => clock::read_date_time(text, MICROSECONDS),
             _ => None,
         }
     }
+}
+
+/// The precision and the scale of a number.
+fn digits(number: &str) -> Option<(usize, i32)> {
+    let unsigned = number.strip_prefix('-').unwrap_or(number);
+    if unsigned.len() > DOUBLE_DIGITS || !unsigned.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        return Decimal::parse(number).map(|number| (number.precision(), number.scale()));
+    }
+    let significant = unsigned.bytes().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0').count();
+    let scale = unsigned.bytes().rev().position(|byte| byte == b'.').unwrap_or(0);
+    Some((significant.max(1), scale as i32))
+}
+
+/// Whether a number is a double as programs print it: with the fewest digits that identify it, or with a fixed number.
+fn is_double(text: &str, (precision, scale): (usize, i32)) -> bool {
+    if precision <= DOUBLE_DIGITS && scale.unsigned_abs() <= PRECISION {
+        return true;
+    }
+    let (Ok(double), Some(number)) = (text.parse::<f64>(), Decimal::parse(text)) else { return false };
+    let is_same = |text: String| Decimal::parse(&text).and_then(|d| d.with_scale(scale)).as_ref() == Some(&number);
+    is_same(format!("{double:e}")) || is_same(format!("{double:.*e}", precision.min(17) - 1))
 }
 
 #[derive(Debug)]
@@ -69,28 +92,24 @@ impl Column {
     /// Takes a scalar that is not null into account.
     pub(super) fn observe(&mut self, value: &Tree) {
         let (text, is_declared) = (value.scalar().unwrap_or_default(), self.declared.is_some());
-        let number = if let Tree::Number(text) = value { Decimal::parse(text) } else { None };
-        self.candidates.retain_mut(|candidate| match (*candidate, &number) {
+        let number = if let Tree::Number(text) = value { digits(text) } else { None };
+        self.candidates.retain_mut(|candidate| match (*candidate, number) {
             (ColumnType::Boolean, _) => matches!(value, Tree::Bool(_)),
-            (ColumnType::Decimal { scale }, Some(number)) => {
-                let scale = scale.max(number.scale().max(0).unsigned_abs());
+            (ColumnType::Integer, _) => number.is_some() && candidate.integer(text).is_some(),
+            (ColumnType::Decimal { scale }, Some((precision, own_scale))) => {
+                let scale = scale.max(own_scale.max(0).unsigned_abs());
                 *candidate = ColumnType::Decimal { scale };
-                self.whole_digits = self.whole_digits.max(number.precision() as i64 - i64::from(number.scale()));
+                self.whole_digits = self.whole_digits.max(precision as i64 - i64::from(own_scale));
                 self.whole_digits + i64::from(scale) <= i64::from(PRECISION)
             }
-            (ColumnType::Double, Some(number)) => text.parse::<f64>().is_ok_and(|double| {
-                // Programs print a double with the fewest digits that identify it, or with a fixed number of them.
-                let is_same = |text: String| {
-                    Decimal::parse(&text).and_then(|d| d.with_scale(number.scale())).as_ref() == Some(number)
-                };
-                is_same(format!("{double:e}")) || is_same(format!("{double:.*e}", number.precision().min(17) - 1))
-            }),
+            (ColumnType::Double, Some(digits)) => is_double(text, digits),
             (ColumnType::Double, None) => matches!(text, "NaN" | "Infinity" | "-Infinity"),
+            _ if !matches!(value, Tree::Text(_)) => false,
             (ColumnType::Timestamp { is_utc }, _) if !is_declared => {
                 let has_zone = text.get(10..).is_some_and(|time| time.contains(['Z', 'z', '+', '-']));
-                has_zone == is_utc && candidate.integer(value).is_some()
+                has_zone == is_utc && candidate.integer(text).is_some()
             }
-            _ => candidate.integer(value).is_some(),
+            _ => candidate.integer(text).is_some(),
         });
         self.has_values = true;
         self.has_typed_values |= !matches!(value, Tree::Text(_)) || !self.candidates.is_empty();

@@ -1,14 +1,17 @@
 //! Exports records and query results as CSV or Parquet, with a column for each field.
 
 mod column;
+mod csv;
 mod fields;
 mod parquet_file;
+mod rows;
 mod schema;
 mod table;
 #[cfg(test)]
 mod tests;
 
 pub use column::ColumnType;
+pub(crate) use csv::without_guards;
+pub use csv::{formula_warning, write_csv_row};
 pub use fields::{Flattener, Metadata};
-pub(crate) use table::without_guards;
-pub use table::{FileFormat, Table, csv_row, formula_count, formula_warning};
+pub use table::{FileFormat, Table};

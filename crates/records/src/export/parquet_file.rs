@@ -1,8 +1,9 @@
 //! Writes rows of scalars as a Parquet file, one row group at a time.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_connect_api::data::Decimal;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::column::writer::ColumnWriter;
@@ -13,44 +14,71 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{Type, TypePtr};
 
 use super::column::{Column, ColumnType, PRECISION};
-use crate::tree::Tree;
+use super::rows::Cell;
 
 /// Memory for the rows of a row group.
 pub(super) const ROW_GROUP_BYTES: usize = 32 << 20;
 /// Bytes of a decimal with 38 digits.
 const DECIMAL_BYTES: usize = 16;
 
-/// Each row has a cell for every column.
-pub(super) fn write(
-    columns: &[Column],
-    rows: &mut dyn Iterator<Item = io::Result<Vec<Tree>>>,
-    out: &mut (dyn Write + Send),
-) -> Result<()> {
-    let fields = columns.iter().map(field).collect::<Result<Vec<_>>>()?;
-    let schema = Type::group_type_builder("schema").with_fields(fields).build()?;
-    let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
-    let mut file = SerializedFileWriter::new(out, Arc::new(schema), Arc::new(properties))?;
-    let mut rows = rows.peekable();
-    while rows.peek().is_some() {
-        // For each column, the definition levels and the values that are not null.
-        let mut buffers = vec![(Vec::<i16>::new(), Vec::<Tree>::new()); columns.len()];
-        let mut bytes = 0;
-        while let Some(row) = rows.next_if(|_| bytes < ROW_GROUP_BYTES) {
-            for ((levels, values), cell) in buffers.iter_mut().zip(row?) {
-                bytes += size_of::<i16>() + cell.scalar().map_or(0, |text| size_of::<Tree>() + text.len());
-                levels.push(i16::from(cell != Tree::Null));
-                values.extend((cell != Tree::Null).then_some(cell));
+/// The cells of a column in the current row group.
+#[derive(Default)]
+struct Cells {
+    /// The definition levels: 0 for null.
+    levels: Vec<i16>,
+    /// The values that are not null, and the end of each.
+    text: String,
+    ends: Vec<usize>,
+}
+
+pub(super) struct ParquetFile<'f> {
+    file: SerializedFileWriter<&'f mut (dyn Write + Send)>,
+    columns: Vec<(ColumnType, Cells)>,
+    /// The memory that the current row group takes while it is written.
+    bytes: usize,
+}
+
+impl<'f> ParquetFile<'f> {
+    pub(super) fn new(columns: &[Column], out: &'f mut (dyn Write + Send)) -> Result<Self> {
+        let fields = columns.iter().map(field).collect::<Result<Vec<_>>>()?;
+        let schema = Type::group_type_builder("schema").with_fields(fields).build()?;
+        let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
+        let file = SerializedFileWriter::new(out, Arc::new(schema), Arc::new(properties))?;
+        let columns = columns.iter().map(|column| (column.column_type(), Cells::default())).collect();
+        Ok(Self { file, columns, bytes: 0 })
+    }
+
+    /// The row has a cell for every column.
+    pub(super) fn add(&mut self, row: &[Cell<'_>]) -> Result<()> {
+        for ((_, cells), cell) in self.columns.iter_mut().zip(row) {
+            self.bytes += size_of::<i16>();
+            cells.levels.push(i16::from(!matches!(cell, Cell::Null)));
+            if let Cell::Text(text) | Cell::Literal(text) = cell {
+                self.bytes += size_of::<ByteArray>() + text.len();
+                cells.text.push_str(text);
+                cells.ends.push(cells.text.len());
             }
         }
-        let mut group = file.next_row_group()?;
-        for (column, (levels, values)) in columns.iter().zip(buffers) {
+        if self.bytes < ROW_GROUP_BYTES { Ok(()) } else { self.write_row_group() }
+    }
+
+    pub(super) fn close(mut self) -> Result<()> {
+        if self.bytes > 0 {
+            self.write_row_group()?;
+        }
+        self.file.close().map(drop)
+    }
+
+    fn write_row_group(&mut self) -> Result<()> {
+        self.bytes = 0;
+        let mut group = self.file.next_row_group()?;
+        for (kind, cells) in &mut self.columns {
             let mut writer = group.next_column()?.ok_or_else(mismatch)?;
-            write_column(writer.untyped(), column.column_type(), &values, Some(&levels))?;
+            write_column(writer.untyped(), *kind, std::mem::take(cells))?;
             writer.close()?;
         }
-        group.close()?;
+        group.close().map(drop)
     }
-    file.close().map(drop)
 }
 
 fn field(column: &Column) -> Result<TypePtr> {
@@ -75,43 +103,42 @@ fn field(column: &Column) -> Result<TypePtr> {
     builder.with_repetition(Repetition::OPTIONAL).build().map(Arc::new)
 }
 
-fn write_column(
-    writer: &mut ColumnWriter<'_>,
-    kind: ColumnType,
-    values: &[Tree],
-    levels: Option<&[i16]>,
-) -> Result<usize> {
-    fn all<T>(values: &[Tree], convert: impl Fn(&Tree) -> Option<T>) -> Result<Vec<T>> {
-        values.iter().map(|value| convert(value).ok_or_else(mismatch)).collect()
+fn write_column(writer: &mut ColumnWriter<'_>, kind: ColumnType, cells: Cells) -> Result<usize> {
+    fn all<'t, T>(values: impl Iterator<Item = &'t str>, convert: impl Fn(&str) -> Option<T>) -> Result<Vec<T>> {
+        values.map(|value| convert(value).ok_or_else(mismatch)).collect()
     }
+    let Cells { levels, text, ends } = cells;
+    let ranges = || ends.iter().scan(0, |start, end| Some(std::mem::replace(start, *end)..*end));
+    let (values, levels) = (|| ranges().map(|range| &text[range]), Some(levels.as_slice()));
     match (writer, kind) {
         (ColumnWriter::BoolColumnWriter(writer), _) => {
-            writer.write_batch(&all(values, |value| Some(*value == Tree::Bool(true)))?, levels, None)
+            writer.write_batch(&all(values(), |value| value.parse::<bool>().ok())?, levels, None)
         }
         (ColumnWriter::Int32ColumnWriter(writer), _) => {
-            writer.write_batch(&all(values, |value| i32::try_from(kind.integer(value)?).ok())?, levels, None)
+            writer.write_batch(&all(values(), |value| i32::try_from(kind.integer(value)?).ok())?, levels, None)
         }
         (ColumnWriter::Int64ColumnWriter(writer), _) => {
-            writer.write_batch(&all(values, |value| kind.integer(value))?, levels, None)
+            writer.write_batch(&all(values(), |value| kind.integer(value))?, levels, None)
         }
         (ColumnWriter::DoubleColumnWriter(writer), _) => {
-            writer.write_batch(&all(values, |value| value.scalar()?.parse::<f64>().ok())?, levels, None)
+            writer.write_batch(&all(values(), |value| value.parse::<f64>().ok())?, levels, None)
         }
         (ColumnWriter::ByteArrayColumnWriter(writer), _) => {
-            writer.write_batch(&all(values, |value| value.scalar().map(ByteArray::from))?, levels, None)
+            let bytes = Bytes::from(text);
+            writer.write_batch(&Vec::from_iter(ranges().map(|range| bytes.slice(range).into())), levels, None)
         }
         (ColumnWriter::FixedLenByteArrayColumnWriter(writer), ColumnType::Decimal { scale }) => {
-            writer.write_batch(&all(values, |value| decimal(value, scale))?, levels, None)
+            writer.write_batch(&all(values(), |value| decimal(value, scale))?, levels, None)
         }
         _ => Err(mismatch()),
     }
 }
 
-fn decimal(value: &Tree, scale: u32) -> Option<FixedLenByteArray> {
-    let integer = Decimal::integer(value.scalar()?, scale.cast_signed())?;
+fn decimal(value: &str, scale: u32) -> Option<FixedLenByteArray> {
+    let integer = Decimal::integer(value, scale.cast_signed())?;
     let sign: u8 = if integer.first()? & 0x80 == 0 { 0 } else { 0xff };
-    let mut bytes = vec![sign; DECIMAL_BYTES.checked_sub(integer.len())?];
-    bytes.extend(integer);
+    let mut bytes = vec![sign; DECIMAL_BYTES];
+    bytes[DECIMAL_BYTES.checked_sub(integer.len())?..].copy_from_slice(&integer);
     Some(ByteArray::from(bytes).into())
 }
 

@@ -1,13 +1,14 @@
 //! [`Table`]: buffers rows in a temporary file until all columns and their types are known.
 
 use std::collections::BTreeSet;
-use std::io::{self, BufRead as _, BufReader, BufWriter, Write};
+use std::io::{self, Write};
 
 use ottla_env::diagnostic::Diagnostic;
 
 use super::column::{Column, ColumnType};
-use super::parquet_file;
-use crate::stream::FileStream;
+use super::csv::{formula_warning, write_csv_row};
+use super::parquet_file::ParquetFile;
+use super::rows::{Cell, Rows};
 use crate::tree::Tree;
 
 /// Most columns. Objects whose field names are data, such as IDs, would otherwise add columns without end.
@@ -22,76 +23,6 @@ pub enum FileFormat {
     Parquet,
 }
 
-/// One line of CSV. Text is quoted and never read as a formula, null is empty, and arrays and objects are JSON.
-#[must_use]
-pub fn csv_row(cells: &[Tree]) -> String {
-    let cell = |value: &Tree| match value {
-        // Readers skip an empty line.
-        Tree::Null if cells.len() == 1 => quoted(""),
-        Tree::Null => String::new(),
-        Tree::Bool(_) | Tree::Number(_) => value.to_string(),
-        Tree::Text(text) => quoted(text),
-        Tree::List(_) | Tree::Object(_) => quoted(&value.to_string()),
-    };
-    cells.iter().map(cell).collect::<Vec<_>>().join(",") + "\r\n"
-}
-
-fn quoted(text: &str) -> String {
-    let (mut guarded, mut copied) = (String::new(), 0);
-    for start in formula_starts(text) {
-        guarded.extend([&text[copied..start], "'"]);
-        copied = start;
-    }
-    guarded.push_str(&text[copied..]);
-    format!("\"{}\"", guarded.replace('"', "\"\""))
-}
-
-/// Where a spreadsheet could find a formula. One that expects another delimiter ignores the quotes around the text,
-/// and starts a cell after each semicolon, tab and line break.
-fn formula_starts(text: &str) -> impl Iterator<Item = usize> {
-    let mut next = 0;
-    text.split([';', '\t', '\r', '\n']).filter_map(move |part| {
-        let start = next;
-        next += part.len() + 1;
-        let content = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
-        let is_formula = content.starts_with(['=', '+', '-', '@', '|', '%', '＝', '＋', '－', '＠']);
-        let is_plain = |rest: &str| rest.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        let is_negative_number = part.strip_prefix('-').is_some_and(is_plain) && part.parse::<f64>().is_ok();
-        // A lone sign, as for a missing value, has no operand.
-        (is_formula && !matches!(text, "-" | "+") && (start > 0 || !is_negative_number)).then_some(start)
-    })
-}
-
-/// Removes the apostrophes that [`csv_row`] puts before formulas.
-pub(crate) fn without_guards(text: &str) -> String {
-    let is_formula = |rest: &&str| rest.starts_with(['-', '+']) || formula_starts(rest).next() == Some(0);
-    text.split_inclusive([';', '\t', '\r', '\n'])
-        .map(|part| part.strip_prefix('\'').filter(is_formula).unwrap_or(part))
-        .collect()
-}
-
-/// The number of cells to which [`csv_row`] adds an apostrophe.
-#[must_use]
-pub fn formula_count(cells: &[Tree]) -> usize {
-    let is_changed = |cell: &&Tree| match cell {
-        Tree::Text(text) => formula_starts(text).count() > 0,
-        Tree::List(_) | Tree::Object(_) => formula_starts(&cell.to_string()).count() > 0,
-        _ => false,
-    };
-    cells.iter().filter(is_changed).count()
-}
-
-/// The warning for a sum of [`formula_count`].
-#[must_use]
-pub fn formula_warning(count: usize) -> Option<Diagnostic> {
-    (count > 0).then(|| {
-        let message = format!("an apostrophe was added to {count} of the cells to prevent formulas");
-        Diagnostic::warning("formula_escaped", "", message)
-            .with_remedy("-o parquet keeps text unchanged")
-            .with_count(count as u64)
-    })
-}
-
 /// Rows to export. A column can be added at any time, and is null in earlier rows.
 #[derive(Debug)]
 pub struct Table {
@@ -99,15 +30,14 @@ pub struct Table {
     columns: Vec<Column>,
     /// In lowercase, because most readers ignore the case of column names.
     names: BTreeSet<String>,
-    /// One JSON array per line.
-    buffer: BufWriter<FileStream>,
+    buffer: Rows,
     rows: usize,
     warnings: Vec<Diagnostic>,
 }
 
 impl Table {
     pub fn new(format: FileFormat) -> io::Result<Self> {
-        let buffer = BufWriter::new(FileStream::temporary()?);
+        let buffer = Rows::new()?;
         Ok(Self { format, columns: Vec::new(), names: BTreeSet::new(), buffer, rows: 0, warnings: Vec::new() })
     }
 
@@ -146,7 +76,7 @@ impl Table {
             }
         }
         self.rows += 1;
-        writeln!(self.buffer, "{}", Tree::List(cells))
+        self.buffer.add(&cells)
     }
 
     pub fn row_count(&self) -> usize {
@@ -163,28 +93,27 @@ impl Table {
         if self.columns.is_empty() {
             self.add_column("_value", None)?;
         }
-        self.buffer.flush()?;
         let width = self.columns.len();
-        let mut rows = BufReader::new(self.buffer.get_ref().rewound()).lines().map(|line| match Tree::parse(&line?) {
-            _ if is_canceled() => Err(io::Error::other("the export was canceled")),
-            Ok(Tree::List(mut cells)) => {
-                cells.resize(width, Tree::Null);
-                Ok(cells)
-            }
-            _ => Err(io::Error::other("the temporary file is corrupt")),
-        });
+        let go_on = || if is_canceled() { Err(io::Error::other("the export was canceled")) } else { Ok(()) };
         if self.format == FileFormat::Csv {
-            let header: Vec<Tree> = self.columns.iter().map(|column| Tree::text(&column.name)).collect();
-            out.write_all(csv_row(&header).as_bytes())?;
-            let mut formulas = formula_count(&header);
-            for row in rows {
-                let row = row?;
-                formulas += formula_count(&row);
-                out.write_all(csv_row(&row).as_bytes())?;
-            }
+            let (mut line, mut formulas) = (String::new(), 0);
+            let mut write = |cells: Vec<Tree>| {
+                line.clear();
+                formulas += write_csv_row(&cells, &mut line);
+                out.write_all(line.as_bytes())
+            };
+            write(self.columns.iter().map(|column| Tree::text(&column.name)).collect())?;
+            let tree = |cell: &Cell<'_>| match *cell {
+                Cell::Null => Tree::Null,
+                Cell::Text(text) => Tree::text(text),
+                Cell::Literal(text) => Tree::Number(text.to_owned()),
+            };
+            self.buffer.read(width, &mut |row| go_on().and_then(|()| write(row.iter().map(tree).collect())))?;
             self.warnings.extend(formula_warning(formulas));
         } else {
-            parquet_file::write(&self.columns, &mut rows, out).map_err(io::Error::other)?;
+            let mut file = ParquetFile::new(&self.columns, out)?;
+            self.buffer.read(width, &mut |row| go_on().and_then(|()| Ok(file.add(row)?)))?;
+            file.close()?;
             for Column { name, .. } in self.columns.iter().filter(|column| column.is_widened_to_text()) {
                 let message = format!("column {name} is written as text: no other type holds all of its values");
                 self.warnings.push(Diagnostic::warning("mixed_types", name, message));

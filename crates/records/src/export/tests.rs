@@ -47,9 +47,10 @@ fn a_parquet_column_has_the_type_that_holds_all_values() {
 /// Polars 1.41 rejects a whole file whose footer has the newer `IEEE_754_TOTAL_ORDER`. The sinks use the same writer.
 #[test]
 fn a_floating_point_column_has_the_sort_order_that_all_readers_know() {
-    let (mut rows, mut file) = (std::iter::once(Ok(vec![Tree::parse("0.5").unwrap()])), Vec::<u8>::new());
-    let column = column::Column::new("v".to_owned(), Some(ColumnType::Double));
-    parquet_file::write(&[column], &mut rows, &mut file).unwrap();
+    let (mut table, mut file) = (Table::new(FileFormat::Parquet).unwrap(), Vec::<u8>::new());
+    table.add_column("v", Some(ColumnType::Double)).unwrap();
+    table.add_row(vec![Tree::number(0.5)]).unwrap();
+    table.write_to(&mut file, &|| false).unwrap();
     let reader = SerializedFileReader::new(Bytes::from(file)).unwrap();
     let footer = reader.metadata().file_metadata();
     assert_eq!(footer.schema_descr().column(0).physical_type(), parquet::basic::Type::DOUBLE);
@@ -84,11 +85,16 @@ fn a_schema_declares_the_column_types() {
 
 #[test]
 fn csv_cells_are_not_formulas() {
+    let csv_row = |cells: &[Tree]| {
+        let mut line = String::new();
+        write_csv_row(cells, &mut line);
+        line
+    };
     let cells = [Tree::text("=1+1"), Tree::number("-1.50"), Tree::Null, Tree::List(vec![Tree::text("a")])];
     assert_eq!(csv_row(&cells), "\"'=1+1\",-1.50,,\"[\"\"a\"\"]\"\r\n");
     let within = [Tree::text("x;=1;\"@a\n-b"), Tree::text("a-b; c")];
     assert_eq!(csv_row(&within), "\"x;'=1;'\"\"@a\n'-b\",\"a-b; c\"\r\n");
-    assert_eq!(formula_count(&within), 1);
+    assert_eq!(write_csv_row(&within, &mut String::new()), 1);
     let signed = [Tree::text("+4930123456"), Tree::text("-inf"), Tree::text("-1.5")];
     assert_eq!(csv_row(&signed), "\"'+4930123456\",\"'-inf\",\"-1.5\"\r\n");
     assert_eq!(csv_row(&[Tree::Null]), "\"\"\r\n");
@@ -100,9 +106,10 @@ fn columns_and_row_groups_are_bounded() {
     assert!(table.add_column(&"x".repeat(table::MAX_NAME_BYTES + 1), None).is_err());
     assert_eq!((0..9_999).find(|i| table.add_column(&format!("c{i}"), None).is_err()), Some(table::MAX_COLUMNS));
 
-    let mut rows = (0..40).map(|_| Ok(vec![Tree::Text("x".repeat(parquet_file::ROW_GROUP_BYTES / 32))]));
-    let mut file = Vec::<u8>::new();
-    parquet_file::write(&[column::Column::new("v".to_owned(), None)], &mut rows, &mut file).unwrap();
+    let (mut table, mut file) = (Table::new(FileFormat::Parquet).unwrap(), Vec::<u8>::new());
+    table.add_column("v", None).unwrap();
+    (0..40).for_each(|_| table.add_row(vec![Tree::Text("x".repeat(parquet_file::ROW_GROUP_BYTES / 32))]).unwrap());
+    table.write_to(&mut file, &|| false).unwrap();
     let reader = SerializedFileReader::new(Bytes::from(file)).unwrap();
     assert_eq!(reader.metadata().row_groups().iter().map(|group| group.num_rows()).collect::<Vec<_>>(), [32, 8]);
 }

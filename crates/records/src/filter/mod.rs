@@ -100,7 +100,7 @@ fn json_name(name: &str) -> String {
 
 /// Adds the values of a field in a key, value or header. Returns false if that needs JSON and the part is not JSON.
 fn find_in_part(part: &Part, names: &[String], is_protobuf: bool, found: &mut Vec<Tree>) -> bool {
-    match part.tree() {
+    match part.tree_with(names.first().map(String::as_str)) {
         Some(tree) => find(&tree, names, is_protobuf, found),
         None if names.is_empty() => {
             let text = part.text();

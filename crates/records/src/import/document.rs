@@ -296,7 +296,7 @@ impl Fields {
         }
         for (name, json) in value.members() {
             let (name, position) = (unquoted(name), self.found.len());
-            let types = TYPES.map(|(_, starts)| json.starts_with(|first: char| starts.contains(first)));
+            let types = TYPES.map(|(_, starts)| starts.bytes().any(|start| json.as_bytes().first() == Some(&start)));
             if let Some((_, known)) = self.found.get_mut(&*name) {
                 known.iter_mut().zip(types).for_each(|(known, is_present)| *known |= is_present);
             } else if position < MAX_COLUMNS && name.len() <= MAX_NAME_BYTES {

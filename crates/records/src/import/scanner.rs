@@ -102,10 +102,12 @@ impl Scanner {
         self.skip_space()?;
         self.first_line = self.line;
         self.value(0)?;
-        let json = String::from_utf8_lossy(&self.json).into_owned();
+        let json = str::from_utf8(&self.json).map_err(|error| self.invalid(&error.to_string()))?.to_owned();
         self.previous = self.json.pop();
         self.json.clear();
-        Ok(Value { line: self.first_line, json, members: std::mem::take(&mut self.members) })
+        let members = self.members.clone();
+        self.members.clear();
+        Ok(Value { line: self.first_line, json, members })
     }
 
     /// Validates the value that starts at the next token, whatever its size.
@@ -261,7 +263,9 @@ impl Scanner {
     }
 
     fn digits(&mut self) -> Result<(), InvalidFile> {
-        self.require(b"0123456789", "a digit")?;
+        if !self.peek()?.is_some_and(|byte| byte.is_ascii_digit()) {
+            return Err(self.unexpected("a digit"));
+        }
         self.copy_while(|byte| byte.is_ascii_digit())
     }
 
@@ -304,7 +308,15 @@ impl Scanner {
     }
 
     /// Returns the next byte that is not white space.
+    #[inline]
     pub(super) fn skip_space(&mut self) -> Result<Option<u8>, InvalidFile> {
+        match self.buffer.get(self.at) {
+            Some(&next) if next > b' ' => Ok(Some(next)),
+            _ => self.skip_some_space(),
+        }
+    }
+
+    fn skip_some_space(&mut self) -> Result<Option<u8>, InvalidFile> {
         let mut follows_cr = false;
         loop {
             let next = self.peek()?;
@@ -319,31 +331,40 @@ impl Scanner {
         }
     }
 
-    /// Moves bytes from the buffer to the value.
+    /// Moves bytes from the buffer to the value. Each counts as a column.
+    #[inline(always)]
     fn copy(&mut self, length: usize) -> Result<(), InvalidFile> {
         if self.json.len() + length > MAX_ROW_BYTES {
-            let cause = format!("{}; if it contains an array of records, select that with --records", too_long());
-            return Err(InvalidFile::in_line(self.first_line, cause));
+            return Err(self.too_long());
         }
-        let bytes = &self.buffer[self.at..self.at + length];
         if !self.is_skipping {
-            self.json.extend_from_slice(bytes);
+            self.json.extend_from_slice(&self.buffer[self.at..self.at + length]);
         }
-        // The other bytes continue a character.
-        self.column += bytes.iter().filter(|byte| !matches!(**byte, 0x80..=0xbf)).count() as u64;
+        self.column += length as u64;
         self.at += length;
         Ok(())
     }
 
+    #[cold]
+    fn too_long(&self) -> InvalidFile {
+        let cause = format!("{}; if it contains an array of records, select that with --records", too_long());
+        InvalidFile::in_line(self.first_line, cause)
+    }
+
     fn copy_while(&mut self, test: impl Fn(u8) -> bool + Copy) -> Result<(), InvalidFile> {
         while self.peek()?.is_some_and(test) {
-            let length = self.buffer[self.at..].iter().take_while(|byte| test(**byte)).count();
+            let bytes = self.buffer[self.at..].iter().take_while(|byte| test(**byte));
+            // Bytes that continue a character have no column.
+            let (length, continuations) =
+                bytes.fold((0, 0), |(all, some), byte| (all + 1, some + u64::from(matches!(byte, 0x80..=0xbf))));
             self.copy(length)?;
+            self.column -= continuations;
         }
         Ok(())
     }
 
     /// Copies the next byte if it is one of `allowed`.
+    #[inline(always)]
     fn copy_if(&mut self, allowed: &[u8]) -> Result<bool, InvalidFile> {
         match self.peek()? {
             Some(byte) if allowed.contains(&byte) => self.copy(1).map(|()| true),
@@ -351,6 +372,7 @@ impl Scanner {
         }
     }
 
+    #[inline(always)]
     fn require(&mut self, allowed: &[u8], expected: &str) -> Result<(), InvalidFile> {
         if self.copy_if(allowed)? { Ok(()) } else { Err(self.unexpected(expected)) }
     }

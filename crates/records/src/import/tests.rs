@@ -215,9 +215,10 @@ fn an_export_loads_again() {
     ];
     for (name, texts) in ["v", "2026", "Größe"].into_iter().flat_map(|name| columns.map(|texts| (name, texts))) {
         let rows = texts.map(|text| [Tree::number(7), Tree::text(text)]);
-        let file = String::from_iter(
-            [[Tree::text("n"), Tree::text(name)]].iter().chain(&rows).map(|row| crate::export::csv_row(row)),
-        );
+        let mut file = String::new();
+        for row in [[Tree::text("n"), Tree::text(name)]].iter().chain(&rows) {
+            crate::export::write_csv_row(row, &mut file);
+        }
         let values = rows.map(|[n, text]| Tree::object([("n", n), (name, text)]).to_string()).join(" ");
         assert_eq!(read(&file, if texts[0] == "=1" { "'unescape_formulas':true" } else { "" }), Ok(values));
     }

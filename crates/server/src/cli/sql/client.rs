@@ -90,7 +90,7 @@ impl Client {
             Ok(response) => response.into_parts(),
         };
         let warning = head.headers.get("ottla-warning").and_then(|text| text.to_str().ok()).map(str::to_owned);
-        Ok(Response { status: head.status.as_u16(), warning, body, unread: Vec::new(), returned: 0, searched: 0 })
+        Ok(Response { status: head.status.as_u16(), warning, body, unread: Vec::new(), searched: 0 })
     }
 
     fn request(path: &str, body: Option<&Value>) -> anyhow::Result<Request<Vec<Bytes>>> {
@@ -114,8 +114,6 @@ pub(super) struct Response {
     body: ReceivedBody,
     /// Bytes that were received.
     unread: Vec<u8>,
-    /// How many of them were returned as lines. They are removed before the next read.
-    returned: usize,
     /// How many of them were searched for a line feed.
     searched: usize,
 }
@@ -134,29 +132,27 @@ impl Response {
         })
     }
 
-    /// The next line; `None` at the end. A dropped future loses nothing.
+    /// The next lines, as many as have arrived; `None` at the end. A dropped future loses nothing.
     ///
     /// With `is_json`, a complete object also ends a line, because its separator may only arrive with the next row.
-    pub(super) async fn line(&mut self, is_json: bool) -> io::Result<Option<String>> {
-        loop {
+    pub(super) async fn lines(&mut self, is_json: bool) -> io::Result<Option<String>> {
+        let end = loop {
             let fresh = self.unread.get(self.searched..).unwrap_or_default();
-            let end = fresh.iter().position(|byte| *byte == b'\n').map(|at| self.searched + at + 1);
-            self.searched = end.unwrap_or(self.unread.len());
-            if let Some(end) = end {
-                let line = self.unread.get(self.returned..end).unwrap_or_default();
-                self.returned = end;
-                return Ok(Some(String::from_utf8_lossy(line).trim_end_matches(['\r', '\n']).to_owned()));
+            if let Some(at) = fresh.iter().rposition(|byte| *byte == b'\n') {
+                break self.searched + at + 1;
             }
-            self.unread.drain(..self.returned);
-            self.searched -= std::mem::take(&mut self.returned);
+            self.searched = self.unread.len();
             let row = self.unread.strip_prefix(b"[").unwrap_or(&self.unread);
             let is_complete = is_json && row.ends_with(b"}") && serde_json::from_slice::<IgnoredAny>(row).is_ok();
             if is_complete || !self.read().await? {
-                self.searched = 0;
-                let rest = std::mem::take(&mut self.unread);
-                return Ok((!rest.is_empty()).then(|| String::from_utf8_lossy(&rest).into_owned()));
+                break self.unread.len();
             }
-        }
+        };
+        let rest = self.unread.split_off(end);
+        self.searched = rest.len();
+        let lines = String::from_utf8(std::mem::replace(&mut self.unread, rest));
+        let lines = lines.map_err(|_| io::Error::other("the SQL server sent invalid UTF-8"))?;
+        Ok((end > 0).then_some(lines))
     }
 
     /// The whole body as JSON. A body that is no JSON becomes a string.

@@ -22,13 +22,16 @@ pub(super) struct Console {
     pub(super) wraps: bool,
     /// `SET CLI COLUMN-WIDTH`; 0 fits the columns to their values.
     pub(super) column_width: usize,
-    is_terminal: bool,
+    pub(super) is_terminal: bool,
+    /// Rows of a query that [`Self::flush`] has not written yet.
+    pub(super) rows: String,
     spool: Option<(File, u64)>,
 }
 
 impl Console {
     pub(super) fn new(format: OutputFormat) -> Self {
-        Self { format, wraps: true, column_width: 0, is_terminal: io::stdout().is_terminal(), spool: None }
+        let is_terminal = io::stdout().is_terminal();
+        Self { format, wraps: true, column_width: 0, is_terminal, rows: String::new(), spool: None }
     }
 
     /// Whether the format holds only the rows of queries.
@@ -38,6 +41,7 @@ impl Console {
 
     /// Prints a text and ends the line. With CSV and Parquet, it goes to standard error.
     pub(super) fn print(&mut self, text: &str) -> io::Result<()> {
+        self.flush()?;
         let text = text.trim_end_matches('\n');
         if self.exports() {
             output::note(text);
@@ -51,8 +55,18 @@ impl Console {
         self.print(&format!("WARNING: {warning}"))
     }
 
+    /// Prints a row with the next [`Self::flush`], and ends the line.
+    pub(super) fn add_row(&mut self, text: &str) {
+        self.rows.extend([text.trim_end_matches('\n'), "\n"]);
+    }
+
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        let rows = std::mem::take(&mut self.rows);
+        if rows.is_empty() { Ok(()) } else { self.write(&rows) }
+    }
+
     /// Writes a text to standard output. A terminal gets symbols for the control characters in records.
-    pub(super) fn write(&mut self, text: &str) -> io::Result<()> {
+    fn write(&mut self, text: &str) -> io::Result<()> {
         self.note(text)?;
         let mut out = io::stdout().lock();
         let safe = self.is_terminal.then(|| output::visible(&text.replace("\r\n", "\n")));

@@ -1,11 +1,11 @@
 //! [`QueryResult`]: writes the response to a SELECT as a table, JSON, CSV or Parquet, and checks that it is complete.
 
-use std::io::{self, IsTerminal as _};
+use std::io;
 
 use anyhow::{Context as _, bail, ensure};
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use ottla_records::Tree;
-use ottla_records::export::{ColumnType, csv_row, formula_count, formula_warning};
+use ottla_records::export::{ColumnType, formula_warning, write_csv_row};
 use ottla_sql::ast::{ColumnDefinition, Statement};
 use ottla_sql::parser::{Types, Variables, parse};
 use ottla_sql::types::SqlType;
@@ -77,8 +77,15 @@ impl<'c> QueryResult<'c> {
         }
     }
 
+    /// Handles the lines that have arrived together, and prints their rows with one write.
+    pub(super) fn lines<'l>(&mut self, mut lines: impl Iterator<Item = &'l str>) -> anyhow::Result<()> {
+        let handled = lines.try_for_each(|line| self.line(line));
+        self.console.flush()?;
+        handled
+    }
+
     /// Handles one line of the response. Together, the lines are a JSON array of objects.
-    pub(super) fn line(&mut self, line: &str) -> anyhow::Result<()> {
+    fn line(&mut self, line: &str) -> anyhow::Result<()> {
         let line = line.trim();
         if !line.is_empty() {
             self.is_closed = line.ends_with(']');
@@ -89,6 +96,9 @@ impl<'c> QueryResult<'c> {
         }
         // `serde_json::Value` would round decimals.
         let item = Tree::parse(line).with_context(|| format!("unexpected response: {line}"))?;
+        if member(&item, "row").is_none() {
+            self.console.flush()?;
+        }
         if ["summary", "finalMessage"].iter().any(|end| member(&item, end).is_some()) {
             self.end_table()?;
         } else if member(&item, "row").is_none() && self.holds_rows() {
@@ -102,7 +112,7 @@ impl<'c> QueryResult<'c> {
             return Ok(());
         }
         let (header, row) = (member(&item, "header"), member(&item, "row"));
-        if self.progress.is_some() && (row.is_none() || self.file.is_none() && io::stdout().is_terminal()) {
+        if self.progress.is_some() && (row.is_none() || self.file.is_none() && self.console.is_terminal) {
             self.progress = None;
         }
         if let Some(summary) = member(&item, "summary") {
@@ -112,7 +122,8 @@ impl<'c> QueryResult<'c> {
         self.has_final_message |= member(&item, "finalMessage").is_some();
         self.rows += u64::from(row.is_some());
         if self.console.format == OutputFormat::Json {
-            return Ok(self.console.print(line)?);
+            self.console.add_row(line);
+            return Ok(());
         }
         for warning in list(header.unwrap_or(&item), "warnings") {
             let text = plain(warning);
@@ -172,7 +183,7 @@ impl<'c> QueryResult<'c> {
             }
         } else if self.console.format == OutputFormat::Csv {
             let names: Vec<Tree> = names.map(Tree::Text).collect();
-            self.csv(&names)?;
+            self.csv(&names);
         } else {
             self.spellings = header.get("fieldSpellings").cloned().unwrap_or(Tree::Null);
             let labels = list(header, "columnLabels");
@@ -223,7 +234,8 @@ impl<'c> QueryResult<'c> {
             };
             let cells: Vec<String> = values.iter().enumerate().map(cell).collect();
             if let Some(grid) = &mut self.grid {
-                return Ok(self.console.print(&grid.row(&cells))?);
+                self.console.add_row(&grid.row(&cells));
+                return Ok(());
             }
             self.held.push(cells);
             if self.held.len() > SIZING.0 || self.held.iter().flatten().map(String::len).sum::<usize>() > SIZING.1 {
@@ -235,14 +247,14 @@ impl<'c> QueryResult<'c> {
             self.console.warn("Deleted rows (tombstones) are written as rows with null values")?;
         }
         match &mut self.file {
-            Some(file) => file.add_row(values.to_vec()),
-            None => Ok(self.csv(values)?),
+            Some(file) => file.add_row(values.to_vec())?,
+            None => self.csv(values),
         }
+        Ok(())
     }
 
-    fn csv(&mut self, cells: &[Tree]) -> io::Result<()> {
-        self.formulas += formula_count(cells);
-        self.console.write(&csv_row(cells))
+    fn csv(&mut self, cells: &[Tree]) {
+        self.formulas += write_csv_row(cells, &mut self.console.rows);
     }
 
     /// Draws a bar on standard error, if that is a terminal.

@@ -307,16 +307,16 @@ impl Session {
         };
         let mut result = QueryResult::new(&mut self.console, self.export.take(), is_pull);
         let was_stopped = 'lines: loop {
-            let mut next = std::pin::pin!(response.line(true));
-            let line = loop {
+            let mut next = std::pin::pin!(response.lines(true));
+            let lines = loop {
                 tokio::select! {
-                    line = &mut next => break line.context("the result is incomplete")?,
+                    lines = &mut next => break lines.context("the result is incomplete")?,
                     () = interrupts.first() => break 'lines true,
                     () = ottla_env::time::sleep(ROW_DELAY), if result.holds_rows() => result.print_held()?,
                 }
             };
-            let Some(line) = line else { break false };
-            result.line(&line)?;
+            let Some(lines) = lines else { break false };
+            result.lines(lines.lines())?;
         };
         // Closing the connection cancels the query on the server.
         drop(response);
@@ -335,19 +335,19 @@ impl Session {
         let Some(mut response) = self.open(statement, &interrupts).await? else { return Ok(()) };
         let mut last = String::new();
         loop {
-            let line = tokio::select! {
-                line = response.line(false) => line?,
+            let lines = tokio::select! {
+                lines = response.lines(false) => lines?,
                 () = interrupts.first() => break,
             };
-            match line {
-                None if is_print_error(&last) => bail!("PRINT failed: {last}"),
-                None => break,
-                Some(line) if line.is_empty() => {}
-                Some(line) => {
-                    self.console.print(&line)?;
-                    last = line;
-                }
+            let Some(lines) = lines else {
+                ensure!(!is_print_error(&last), "PRINT failed: {last}");
+                break;
+            };
+            for line in lines.lines().filter(|line| !line.is_empty()) {
+                self.console.add_row(line);
+                line.clone_into(&mut last);
             }
+            self.console.flush()?;
         }
         if self.console.format == OutputFormat::Tabular {
             self.console.print("PRINT ended")?;
