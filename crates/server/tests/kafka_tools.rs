@@ -65,7 +65,8 @@ fn records_and_groups_are_looked_at_as_with_kafkas_tools() {
             .stdin(Stdio::piped())
             .spawn()
             .unwrap();
-        std::io::Write::write_all(&mut producer.stdin.take().unwrap(), b"k:second\n").unwrap();
+        let lines = format!("large:{}\nk:second\n", "x".repeat(1_500_000));
+        std::io::Write::write_all(&mut producer.stdin.take().unwrap(), lines.as_bytes()).unwrap();
         assert!(producer.wait().unwrap().success());
         let read = "kafka-console-consumer --topic t --group g --from-beginning --max-messages 2 \
                     --formatter-property print.key=true --timeout-ms 20000";

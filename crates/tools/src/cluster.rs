@@ -1,4 +1,4 @@
-//! `kafka-cluster`: shows the cluster id and the endpoints, unregisters a broker.
+//! `kafka-cluster`: shows the cluster id and the endpoints, unregisters a node.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use crate::connect::{Connect, Controllers};
 use crate::options::parse;
 use crate::text::{padded, print};
 
-/// Show the cluster id and endpoints, unregister a broker
+/// Show the cluster id and endpoints, unregister a node
 #[derive(Debug, Parser)]
 #[command(name = "kafka-cluster")]
 struct Options {
@@ -35,6 +35,12 @@ enum Verb {
         #[arg(long, short)]
         id: i32,
     },
+    /// Unregister a controller
+    UnregisterController {
+        /// Controller ID
+        #[arg(long, short)]
+        id: i32,
+    },
     /// List broker endpoints
     ListEndpoints {
         /// Include fenced brokers
@@ -52,6 +58,10 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
         Verb::Unregister { id } => {
             admin.unregister_broker(id).await?;
             print(&format!("Broker {id} is no longer registered.\n"))
+        }
+        Verb::UnregisterController { id } => {
+            admin.unregister_controller(id).await?;
+            print(&format!("Controller {id} is no longer registered.\n"))
         }
         Verb::ListEndpoints { include_fenced_brokers } => {
             ensure!(

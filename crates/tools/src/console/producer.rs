@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Parser;
-use ottla_client::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use ottla_client::{Delivery, Error, Producer, ProducerConfig, ProducerRecord};
 use ottla_env::task;
 use tokio::sync::mpsc;
 
@@ -97,8 +97,13 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
 
 async fn tell_failure(delivery: Delivery) {
     if let Err(error) = delivery.wait().await {
-        eprintln!("Error when sending message: {error}");
+        tell(&error);
     }
+}
+
+/// As in Kafka's tool, a record that fails does not end the input.
+fn tell(error: &Error) {
+    eprintln!("Error when sending message: {error}");
 }
 
 fn config(options: &Options) -> anyhow::Result<ProducerConfig> {
@@ -170,7 +175,14 @@ async fn send(
     }
     let mut next = 0;
     while next < records.len() {
-        let sent = producer.send_some(&records[next..]).await?;
+        let sent = match producer.send_some(&records[next..]).await {
+            Err(error @ Error::RecordTooLarge { .. }) => {
+                tell(&error);
+                next += 1;
+                continue;
+            }
+            sent => sent?,
+        };
         next += sent.len();
         deliveries.extend(sent);
         for delivery in deliveries.drain(..deliveries.len().saturating_sub(DELIVERIES_AHEAD)) {
