@@ -174,9 +174,14 @@ impl TopicProgress {
                 rates: Rates::decode(&mut r)?.known(),
                 named: Vec::new(),
             },
-            is_busy: r.bool().ok()?,
+            is_busy: false,
             stalled: Vec::new(),
         };
+        // The field of release 0.5 ends here.
+        if r.remaining() == 0 {
+            return Some(progress);
+        }
+        progress.is_busy = r.bool().ok()?;
         for partitions in [&mut progress.stalled, &mut progress.backlog.named] {
             *partitions = (0..MAX_NAMED).map(|_| r.i32().ok()).collect::<Option<_>>()?;
             partitions.retain(|partition| *partition >= 0);
@@ -215,5 +220,8 @@ mod tests {
         let field = progress.encode();
         assert_eq!(GroupProgress::decode(&field), Some(progress));
         assert_eq!(GroupProgress::decode(&field[..field.len() - 1]), None);
+        let newer = TopicProgress::default().encode();
+        let of_0_5 = &newer[..newer.len() - 1 - 2 * MAX_NAMED * size_of::<i32>()];
+        assert_eq!(TopicProgress::decode(of_0_5), Some(TopicProgress::default()));
     }
 }

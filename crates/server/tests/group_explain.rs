@@ -151,6 +151,6 @@ fn what_apache_kafka_does_not_tell_is_named() {
         consumer.commit().await.unwrap();
         let text = explain(&node, "g", "table");
         assert!(text.starts_with("consumer group g, Stable, 1 member") && text.contains("2 records behind"), "{text}");
-        assert!(text.contains("Apache Kafka's protocol does not report it"), "{text}");
+        assert!(text.contains("the coordinator does not report it"), "{text}");
     });
 }

@@ -258,6 +258,18 @@ fn sentences(group: &Explained, is_share: bool, known: &Known, now_ms: i64) -> V
         };
         told.push(format!("no member is consuming {}: {cause}", owned(&group.unassigned)));
     }
+    for member in group.members.iter().filter(|_| !is_share) {
+        let lacks_commit = |p: &&Partition| p.committed_offset.is_none() && p.lag.is_none() && p.end_offset > Some(0);
+        let uncommitted = Vec::from_iter(member.partitions.iter().filter(lacks_commit).cloned());
+        told.extend((!uncommitted.is_empty()).then(|| {
+            format!(
+                "the lag omits {}, where the group has never committed: member {} has started at the end, has not \
+                 reached these records, or fails on them",
+                owned(&uncommitted),
+                member.member_id
+            )
+        }));
+    }
     let partitions = group.members.iter().flat_map(|m| &m.partitions).chain(&group.unassigned);
     let held = partitions.filter(|p| p.lag == Some(0)).filter_map(|p| Some((p, p.open_transaction_offset?)));
     told.extend(held.map(|(p, offset)| {
@@ -401,6 +413,15 @@ mod tests {
                 "the group last rebalanced 60 s ago, which took 250 ms: member b joined",
             ]
         );
+    }
+
+    #[test]
+    fn a_partition_without_a_commit_is_named_with_its_member() {
+        let mut read = read(&[(0, 0, 0), (1, 3, 9)]);
+        (read.partitions[1].committed_offset, read.partitions[1].lag) = (None, None);
+        let known = Known { coordinator: 1, rebalances: Ok(Vec::new()) };
+        let told = explain(&group(vec![described("a", &[0, 1])]), &read, None, known, 0).explanation;
+        assert!(told[0].starts_with("the lag omits t-1, where the group has never committed: member a "), "{told:?}");
     }
 
     #[test]

@@ -107,7 +107,10 @@ impl Status {
 
     /// A partial lag is no evidence that a group is up to date.
     fn unless_partial(self, is_partial: bool) -> Self {
-        let status = Self { is_lag_partial: self.is_lag_partial || is_partial, ..self };
+        let mut status = Self { is_lag_partial: self.is_lag_partial || is_partial, ..self };
+        if is_partial && status.verdict == Verdict::CatchingUp {
+            status.reason = status.reason.map(|reason| reason.replacen("about", "at least", 1));
+        }
         if !is_partial || status.verdict != Verdict::UpToDate {
             return status;
         }
@@ -183,7 +186,7 @@ fn judge(topic: &TopicProgress, has_lost_members: bool) -> Status {
     } else if topic.stalled_partitions > 0 {
         let cause = if topic.held_back > 0 { ", and an open transaction holds back records" } else { "" };
         (Verdict::Stalled, Some(format!("no commit in {stalled} for at least {waited}{cause}")), None)
-    } else if !is_up_to_date(topic) {
+    } else if !is_up_to_date(topic) && !only_seems_to_catch_up(topic) {
         trend(topic.lag, topic.rates)
     } else if topic.backlog.partitions > 0 {
         let (verdict, reason, catch_up_ms) = trend(topic.backlog.lag, topic.backlog.rates);
@@ -239,6 +242,13 @@ fn trend(lag: i64, rates: Option<Rates>) -> (Verdict, Option<String>, Option<i64
         Some(_) => (Verdict::Behind, Some("no recent commit".to_owned()), None),
         None => (Verdict::Behind, Some("the trend is not known yet".to_owned()), None),
     }
+}
+
+/// Whether the total lag shrinks, although no record was seen to be read in the partitions that have the backlog.
+fn only_seems_to_catch_up(topic: &TopicProgress) -> bool {
+    let Backlog { partitions, rates, .. } = topic.backlog;
+    let shrinks = trend(topic.lag, topic.rates).0 == Verdict::CatchingUp;
+    shrinks && partitions > 0 && rates.is_none_or(|rates| rates.read == 0.0)
 }
 
 /// Whether the lag is only what accumulates between two commits.

@@ -65,9 +65,6 @@ async fn ask(admin: &Admin, broker: &Broker, group: &str) -> Result<Result<Vec<R
         (None, Some(error)) if error != ErrorCode::None && error != ErrorCode::GroupIdNotFound => {
             Err(error.to_string())
         }
-        (None, _) => Err(format!(
-            "Apache Kafka's protocol does not report it; check the log of the coordinator, node {}",
-            broker.id
-        )),
+        (None, _) => Err(format!("the coordinator does not report it; check the log of node {}", broker.id)),
     })
 }
