@@ -26,7 +26,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub async fn describe(admin: &Admin) -> Result<Moves, Error> {
     let first = Box::pin(sample(admin)).await?;
     if first.moving.is_empty() {
-        let throttled_topics = throttled_topics(admin).await.map(|(topics, _)| topics).unwrap_or_default();
+        let (throttled_topics, _) = throttled_topics(admin).await.ok().flatten().unwrap_or_default();
         return Ok(Moves { throttled_topics, ..Moves::default() });
     }
     time::sleep(INTERVAL).await;
@@ -91,17 +91,17 @@ async fn throttles(admin: &Admin, brokers: &[i32], topics: &[String]) -> Result<
 }
 
 /// The topics in which a throttle names single replicas, as that of a reassignment does, and whether another throttle
-/// applies to all replicas of a topic.
-async fn throttled_topics(admin: &Admin) -> Result<(BTreeSet<String>, bool), Error> {
+/// applies to all replicas of a topic. `None` if no broker has a rate.
+async fn throttled_topics(admin: &Admin) -> Result<Option<(BTreeSet<String>, bool)>, Error> {
     let running = brokers(admin).await?;
     if throttles(admin, &running, &[]).await?.rates.values().flatten().all(Option::is_none) {
-        return Ok(Default::default());
+        return Ok(None);
     }
     let topics = Vec::from_iter(admin.list_topics().await?.iter().map(|topic| topic.name.to_string()));
     let mut replicas = throttles(admin, &running, &topics).await?.replicas;
     replicas.retain(|_, lists| lists.iter().any(|list| !list.is_empty()));
     let permanent = replicas.extract_if(.., |_, lists| lists.iter().any(|list| list.contains("*"))).count();
-    Ok((replicas.into_keys().collect(), permanent > 0))
+    Ok(Some((replicas.into_keys().collect(), permanent > 0)))
 }
 
 /// Removes the throttle of reassignments, also of those in progress.
@@ -110,9 +110,9 @@ async fn throttled_topics(admin: &Admin) -> Result<(BTreeSet<String>, bool), Err
 /// If a configuration cannot be described or altered.
 pub async fn remove_throttle(admin: &Admin) -> Result<(), AdminError> {
     match Box::pin(throttled_topics(admin)).await? {
-        (topics, _) if topics.is_empty() => {}
-        (topics, true) => throttle::remove_replicas(admin, &topics).await?,
-        (topics, false) => throttle::remove(admin, &topics).await?,
+        None => {}
+        Some((topics, true)) => throttle::remove_replicas(admin, &topics).await?,
+        Some((topics, false)) => throttle::remove(admin, &topics).await?,
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use ottla_client::{Admin, ErrorCode, Uuid};
 use serde::Serialize;
 
 use crate::units::count;
-use crate::{AdminError, moves, voters};
+use crate::{AdminError, voters};
 pub use drain::{Drain, cancel, cordon, moving_away, partitions_on};
 
 /// The next step of a removal.
@@ -49,8 +49,8 @@ struct State {
     /// The replicas that no reassignment removes yet.
     unmoved: usize,
     is_voter: bool,
-    /// Whether it would become a voter again while it runs.
-    rejoins: bool,
+    /// Whether it must stop before it loses its vote: a running node may rejoin, and a controller registers again.
+    stops_first: bool,
 }
 
 impl State {
@@ -60,9 +60,9 @@ impl State {
             (Step::Cordon, self.needs_cordon),
             (Step::Move, self.unmoved > 0),
             (Step::AwaitMoves, self.replicas > 0),
-            (Step::RemoveVote, self.is_voter && !self.rejoins),
-            (Step::AwaitStop, self.is_running || self.rejoins),
-            (Step::RemoveVote, self.is_voter && self.rejoins),
+            (Step::RemoveVote, self.is_voter && !self.stops_first),
+            (Step::AwaitStop, self.is_running || self.stops_first),
+            (Step::RemoveVote, self.is_voter && self.stops_first),
             (Step::Unregister, self.is_registered),
         ];
         steps.into_iter().filter(|(_, remains)| *remains).map(|(step, _)| step).collect()
@@ -77,6 +77,7 @@ pub struct Removal {
     state: State,
     /// The directory ID of its vote.
     vote: Option<Uuid>,
+    voters: usize,
 }
 
 impl Removal {
@@ -88,16 +89,26 @@ impl Removal {
         let brokers = admin.describe_cluster().await?.brokers;
         let quorum = admin.describe_quorum().await?;
         let (broker, voter) = (brokers.iter().find(|b| b.id == node), quorum.voters.iter().find(|v| v.id == node));
-        let mut rejoins = false;
+        let (mut stops_first, mut warning) = (false, None);
         if let Some(voter) = voter {
             voters::check_dynamic(&quorum)?;
             let departure = voters::departure(admin, &brokers, &quorum, voter).await?;
-            rejoins = departure.rejoins != Some(false);
+            let (rejoins, registers) = (departure.rejoins != Some(false), departure.is_running && broker.is_none());
             if rejoins && !departure.may_stop_first {
                 return Err(departure.refusal(node));
             }
+            stops_first = (rejoins || registers) && departure.may_stop_first;
+            warning = (registers && !stops_first).then(|| {
+                format!(
+                    "node {node} must run until it has lost its vote; then stop it, and run `ottla kafka-cluster \
+                     unregister-controller --bootstrap-server HOST:PORT --id {node}`"
+                )
+            });
         }
-        let drain = Drain::plan(admin, &brokers, node).await?;
+        let mut drain = Drain::plan(admin, &brokers, node).await?;
+        if broker.is_none() && voter.is_some() && drain.moves.is_empty() {
+            drain.warnings = Vec::from_iter(warning);
+        }
         if !options.allows_config_mismatch {
             reassign::check_configs(admin, &Vec::from_iter(drain.new_moves().cloned())).await?;
         }
@@ -108,9 +119,9 @@ impl Removal {
             replicas: drain.moves.len(),
             unmoved: drain.new_moves().count(),
             is_voter: voter.is_some(),
-            rejoins,
+            stops_first,
         };
-        Ok(Self { node, drain, state, vote: voter.map(|voter| voter.directory_id) })
+        Ok(Self { node, drain, state, vote: voter.map(|voter| voter.directory_id), voters: quorum.voters.len() })
     }
 
     /// As [`Self::read`], for the start of a command.
@@ -130,6 +141,12 @@ impl Removal {
         self.state.steps().first().copied().unwrap_or(Step::Done)
     }
 
+    /// Whether the node is a broker, or has the replicas of one.
+    #[must_use]
+    pub fn is_of_broker(&self) -> bool {
+        self.state.is_registered || self.state.replicas > 0
+    }
+
     /// The remaining steps, each as a sentence.
     #[must_use]
     pub fn steps(&self) -> Vec<String> {
@@ -143,7 +160,10 @@ impl Removal {
             Step::Cordon => format!("cordon broker {node}, so that it gets no new replicas"),
             Step::Move => format!("move {} to other brokers", count(self.state.unmoved, "replica")),
             Step::AwaitMoves => format!("wait until no replica is left on broker {node}"),
-            Step::RemoveVote => format!("remove node {node} from the voters"),
+            Step::RemoveVote => {
+                let may_fail = count(self.voters.saturating_sub(2) / 2, "voter");
+                format!("remove node {node} from the voters, so that the quorum tolerates the loss of {may_fail}")
+            }
             Step::AwaitStop => format!("wait until you stop node {node}, and disable its service"),
             Step::Unregister => format!("unregister broker {node}"),
             Step::Done => format!("node {node} has left the cluster"),
@@ -165,9 +185,6 @@ impl Removal {
             let step = self.next_step();
             // A step that is due again has not reached the metadata of this broker yet.
             if matches!(step, Step::AwaitMoves | Step::AwaitStop | Step::Done) || taken.contains(&step) {
-                if self.state.replicas == 0 {
-                    moves::clear_throttle(admin).await?;
-                }
                 return Ok(self);
             }
             progress(&self.describe(step));
@@ -190,17 +207,8 @@ impl Removal {
             }
             Step::Unregister => {
                 // A later broker with this ID would inherit the cordon.
-                match admin.uncordon(node, false).await {
-                    Err(error)
-                        if matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::InvalidConfig)) =>
-                    {
-                        warn(&format!(
-                            "warning: before another broker uses the ID {node}, run `ottla kafka-configs \
-                             --bootstrap-controller HOST:PORT --alter --entity-type brokers --entity-name {node} \
-                             --delete-config cordoned.log.dirs`"
-                        ));
-                    }
-                    outcome => outcome?,
+                if let Some(warning) = drain::uncordon_stopped(admin, node).await? {
+                    warn(&format!("warning: {warning}"));
                 }
                 unregister_controller(admin, node, warn).await?;
                 match admin.unregister_broker(node).await {
@@ -239,7 +247,7 @@ mod tests {
         let running = State { is_running: true, needs_cordon: true, ..stopped };
         assert_eq!(stopped.steps(), [Move, AwaitMoves, RemoveVote, Unregister]);
         assert_eq!(running.steps(), [Cordon, Move, AwaitMoves, RemoveVote, AwaitStop, Unregister]);
-        let rejoining = State { rejoins: true, ..running };
+        let rejoining = State { stops_first: true, ..running };
         assert_eq!(rejoining.steps(), [Cordon, Move, AwaitMoves, AwaitStop, RemoveVote, Unregister]);
         assert_eq!(State { replicas: 1, ..State::default() }.steps(), [AwaitMoves]);
     }

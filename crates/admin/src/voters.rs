@@ -17,6 +17,7 @@ const STOPPED_MS: i64 = 5_000;
 pub struct Departure {
     /// Whether it would become a voter again; `None` if its properties cannot be read.
     pub rejoins: Option<bool>,
+    pub is_running: bool,
     /// Whether the quorum keeps its majority if the voter stops before it is removed.
     pub may_stop_first: bool,
 }
@@ -74,7 +75,7 @@ pub async fn departure(
         true => joins_automatically(admin, node, broker(node).is_some()).await.ok(),
         false => Some(false),
     };
-    Ok(Departure { rejoins, may_stop_first: (stopped.len() + 1) * 2 < voters })
+    Ok(Departure { rejoins, is_running: runs(removed), may_stop_first: (stopped.len() + 1) * 2 < voters })
 }
 
 async fn joins_automatically(admin: &Admin, node: i32, is_broker: bool) -> Result<bool, Error> {

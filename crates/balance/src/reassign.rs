@@ -131,16 +131,26 @@ fn refuse_mismatches(configs: &BTreeMap<i32, Values>) -> anyhow::Result<()> {
 
 /// Starts the moves. Returns an error for each partition that the controller refused.
 pub async fn start(admin: &Admin, moves: &[Move]) -> Result<Vec<Error>, Error> {
+    // A plan from outdated metadata can count the replicas of another reassignment. The controller then refuses it.
+    let changes_factor = moves.iter().any(|planned| planned.from.len() != planned.to.len());
     let wanted: Vec<_> = moves.iter().map(|planned| (planned.partition.clone(), Some(planned.to.clone()))).collect();
-    alter(admin, &wanted).await
+    send(admin, &wanted, changes_factor).await
 }
 
 /// Starts reassignments, or cancels those without replicas. Returns an error for each refused partition.
 pub async fn alter(admin: &Admin, wanted: &[(TopicPartition, Option<Vec<i32>>)]) -> Result<Vec<Error>, Error> {
+    send(admin, wanted, true).await
+}
+
+async fn send(
+    admin: &Admin,
+    wanted: &[(TopicPartition, Option<Vec<i32>>)],
+    may_change_factor: bool,
+) -> Result<Vec<Error>, Error> {
     let mut refused = Vec::new();
     for chunk in wanted.chunks(PARTITIONS_PER_REQUEST) {
         let chunk = chunk.iter().cloned().collect();
-        refused.extend(admin.alter_partition_reassignments(&chunk).await?.into_values().filter_map(Result::err));
+        refused.extend(admin.reassign(&chunk, may_change_factor).await?.into_values().filter_map(Result::err));
     }
     Ok(refused)
 }

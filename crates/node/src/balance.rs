@@ -194,7 +194,7 @@ impl Balancer {
         let own = self.broker.config.ottla_auto_balance_throttled_rate.to_string();
         let other = throttled_rates(image).find(|rate| **rate != own)?;
         Some(format!(
-            "an administrator has throttled replication to {other} bytes per second; moves will start once the throttle is removed"
+            "an administrator has throttled replication to {other} bytes per second; moves will start once the throttle is removed, as with `ottla cluster moves --no-throttle`"
         ))
     }
 

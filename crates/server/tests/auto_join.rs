@@ -14,6 +14,19 @@ async fn node(properties: &[(&str, &str)], kind: &str) -> Server {
     node
 }
 
+async fn controller(id: &str, quorum: &str, joins: &str) -> Server {
+    let properties = [
+        ("node.id", id),
+        ("process.roles", "controller"),
+        // A server counts as started when its first port accepts connections.
+        ("listeners", "CONTROLLER://127.0.0.1:{port}"),
+        ("advertised.listeners", "CONTROLLER://127.0.0.1:{port}"),
+        ("controller.quorum.bootstrap.servers", quorum),
+        ("controller.quorum.auto.join.enable", joins),
+    ];
+    node(&properties, "--no-initial-controllers").await
+}
+
 async fn has_role(server: &str, id: &str, role: &str) {
     eventually(&format!("node {id} is {role}"), async || {
         let described = ottla(["cluster", "describe", "-b", server]).stdout;
@@ -30,16 +43,7 @@ fn a_controller_joins_the_voters_if_it_may_or_is_told_to() {
         first.start().await.unwrap();
         let (server, quorum) = (first.address().to_string(), first.controller_address().to_string());
         for (id, joins) in [("2", "false"), ("3", "true")] {
-            let properties = [
-                ("node.id", id),
-                ("process.roles", "controller"),
-                // A server counts as started when its first port accepts connections.
-                ("listeners", "CONTROLLER://127.0.0.1:{port}"),
-                ("advertised.listeners", "CONTROLLER://127.0.0.1:{port}"),
-                ("controller.quorum.bootstrap.servers", &quorum),
-                ("controller.quorum.auto.join.enable", joins),
-            ];
-            let mut other = node(&properties, "--no-initial-controllers").await;
+            let mut other = controller(id, &quorum, joins).await;
             other.start().await.unwrap();
             let role = if joins == "true" { "voter" } else { "observer" };
             has_role(&server, id, role).await;
@@ -54,6 +58,40 @@ fn a_controller_joins_the_voters_if_it_may_or_is_told_to() {
                 has_role(&server, id, "observer").await;
             }
         }
+    });
+}
+
+#[test]
+fn a_removed_controller_does_not_stay_registered() {
+    Runtime::new(2).unwrap().block_on(async {
+        let own = [("controller.quorum.bootstrap.servers", "127.0.0.1:{controller_port}")];
+        let mut first = node(&own, "--standalone").await;
+        first.start().await.unwrap();
+        let (server, quorum) = (first.address().to_string(), first.controller_address().to_string());
+        let run = |line: &str| ottla(line.split(' ').chain(["--bootstrap-server", &server]));
+        let mut others = Vec::new();
+        for id in ["2", "3"] {
+            let mut other = controller(id, &quorum, "false").await;
+            other.start().await.unwrap();
+            has_role(&server, id, "observer").await;
+            let add = format!("cluster quorum add {id} {} --execute", other.address());
+            eventually("it becomes a voter", async || run(&add).code == Some(0)).await;
+            others.push(other);
+        }
+        let mut removal = Running::start(&["cluster", "remove", "3", "--execute", "-b", &server]);
+        removal.says("stop it now").await;
+        others[1].stop().await.unwrap();
+        assert_eq!(removal.code().await, Some(0), "{}", removal.told());
+
+        // The quorum of two needs the second voter until it is removed.
+        let removed = run("cluster remove 2 --execute");
+        assert!(removed.code == Some(0) && removed.stderr.contains("unregister-controller"), "{}", removed.stderr);
+        let endpoints = ["kafka-cluster", "list-endpoints", "--bootstrap-controller", &quorum];
+        let registered = || ottla(endpoints).stdout.matches("controller").count();
+        eventually("it registers again", async || registered() == 2).await;
+        others[0].stop().await.unwrap();
+        assert_eq!(run("kafka-cluster unregister-controller --id 2").code, Some(0));
+        eventually("one controller remains", async || registered() == 1).await;
     });
 }
 

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use ottla_balance::placement::Move;
+use ottla_balance::{reassign, throttle};
 use ottla_client::admin::{ConfigResource, NewTopic};
-use ottla_client::{Admin, ProducerRecord, TopicPartition};
+use ottla_client::{Admin, ErrorCode, ProducerRecord, TopicPartition};
 use ottla_env::{task, time};
 use serde_json::{Value, json};
 
@@ -89,10 +91,14 @@ fn the_replicas_of_an_unregistered_broker_are_found_and_moved() {
     with_cluster(ROLES, |mut cluster| async move {
         let (admin, broker) = (cluster.admin().await, cluster.brokers[0].clone());
         cluster.assign("t", &[&[1, 3]]).await;
+        cluster.assign("solo", &[&[3]]).await;
         cluster.nodes[2].stop().await.unwrap();
         eventually("it is unregistered", async || admin.unregister_broker(3).await.is_ok()).await;
         eventually("it is named", async || run("doctor", &broker).stdout.contains("cluster remove 3 --execute")).await;
-        assert_eq!(run("cluster remove 3 --execute", &broker).code, Some(0));
+        let refused = run("cluster remove 3 --execute", &broker).stderr;
+        assert!(refused.contains("no running broker has all records of solo-0"), "{refused}");
+        assert_eq!((moving(&admin).await, run("topic delete solo --yes", &broker).code), (0, Some(0)));
+        eventually("it is removed", async || run("cluster remove 3 --execute", &broker).code == Some(0)).await;
         assert_eq!(cluster.replicas("t").await, [[1, 2]]);
     });
 }
@@ -102,7 +108,8 @@ fn a_move_that_is_slower_than_the_writes_says_so_and_is_no_under_replication() {
     with_cluster(ROLES, |cluster| async move {
         let (admin, broker) = (filled(&cluster).await, cluster.brokers[0].clone());
         assert!(run("cluster moves --throttle 1MB", &broker).stderr.contains("no reassignment is in progress"));
-        let mut reassign = Running::start(&words("cluster reassign t --brokers 1 --execute --throttle 20KB", &broker));
+        let mut reassigning =
+            Running::start(&words("cluster reassign t --brokers 1 --execute --throttle 20KB", &broker));
         eventually("the replica moves", async || moving(&admin).await == 1).await;
         let idle = json_of("cluster moves", &broker)["moves"][0].clone();
         assert!(idle["bytes"].as_u64() > Some(3_000_000) && idle["remaining_ms"].as_u64() > Some(30_000), "{idle}");
@@ -116,14 +123,14 @@ fn a_move_that_is_slower_than_the_writes_says_so_and_is_no_under_replication() {
             }
         });
         let writes = writes.abort_on_drop();
-        reassign.says("t-0 cannot complete: slower than the writes").await;
+        reassigning.says("t-0 cannot complete: slower than the writes").await;
         eventually("doctor reports it", async || run("doctor", &broker).stdout.contains("cannot complete")).await;
         drop(writes);
 
         assert!(run("cluster moves --cancel", &broker).stderr.contains("add --execute") && moving(&admin).await == 1);
         assert_eq!(json_of("cluster moves t --cancel --execute", &broker)["cancelled"], 1);
-        assert_eq!(reassign.code().await, Some(1), "{}", reassign.told());
-        assert!(reassign.told().contains("moved 0 partitions"), "{}", reassign.told());
+        assert_eq!(reassigning.code().await, Some(1), "{}", reassigning.told());
+        assert!(reassigning.told().contains("moved 0 partitions"), "{}", reassigning.told());
 
         let interrupted = Running::start(&words("cluster reassign t --brokers 2 --execute --throttle 1", &broker));
         eventually("the replica moves", async || moving(&admin).await == 1).await;
@@ -131,6 +138,15 @@ fn a_move_that_is_slower_than_the_writes_says_so_and_is_no_under_replication() {
         assert_eq!(json_of("cluster moves --throttle 100MB --wait", &broker)["moves"], json!([]));
         eventually("it has arrived", async || cluster.replicas("t").await == [[2]] && !is_throttled(&admin).await)
             .await;
+
+        // A plan from outdated metadata has a replica too many, and its topic's deletion leaves only the rates.
+        let stale = [Move { partition: TopicPartition::new("t", 0), from: vec![2, 3], to: vec![2, 1] }];
+        throttle::set(&admin, &stale, 1).await.unwrap();
+        let refused = reassign::start(&admin, &stale).await.unwrap();
+        assert_eq!(refused[0].code(), Some(ErrorCode::InvalidReplicationFactor));
+        assert_eq!(run("topic delete t --yes", &broker).code, Some(0));
+        assert_eq!(run("cluster moves --no-throttle", &broker).code, Some(0));
+        eventually("the rates are removed", async || !is_throttled(&admin).await).await;
     });
 }
 

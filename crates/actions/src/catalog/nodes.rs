@@ -156,8 +156,8 @@ async fn preview_cancel(scope: Arc<Scope>, arguments: Arguments) -> Result<Previ
 async fn cancel(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, node) = (scope.admin()?, node(&arguments));
     let moving = previewed(&arguments, removal::moving_away(&admin, node).await?)?;
-    removal::cancel(&admin, node, &moving).await?;
-    Ok(json!({ "node": node, "cancelled": moving.len() }))
+    let warning = removal::cancel(&admin, node, &moving).await?;
+    Ok(json!({ "node": node, "cancelled": moving.len(), "warning": warning }))
 }
 
 async fn clients(scope: Arc<Scope>) -> Result<Value, Fault> {

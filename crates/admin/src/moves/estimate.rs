@@ -81,6 +81,9 @@ struct Link {
     bytes_left: f64,
     /// Bytes per second that keep its replicas from falling further behind.
     needed: f64,
+    /// The part of that for replicas that are in sync, and the largest part for one that is not.
+    in_sync: f64,
+    busiest: f64,
     /// Bytes per second by which they have grown.
     copied: f64,
     /// Whether a new replica has grown.
@@ -116,7 +119,11 @@ impl Moves {
             found.throttle = own().filter_map(|(_, link)| link.throttle).min();
             // Behind a throttle, the other end of a copy is idle, and its measured rate means nothing.
             let limiting = own().filter(|(_, link)| found.throttle.is_none() || link.throttle.is_some());
-            let times: Result<Vec<_>, _> = limiting.map(|(key, link)| link.remaining_ms(*key, seconds)).collect();
+            let time = |(key, link): (&LinkKey, &Link)| match link.remaining_ms(*key, seconds) {
+                Err(_) if link.has_room_for(found.written_per_s) => Ok(None),
+                time => time,
+            };
+            let times: Result<Vec<_>, _> = limiting.map(time).collect();
             match times {
                 _ if found.problem.is_some() => {}
                 Ok(times) => found.remaining_ms = times.into_iter().try_fold(0, |all, ms| Some(ms?.max(all))),
@@ -201,6 +208,10 @@ fn measure(
             let link = links.entry(key).or_insert(Link { throttle, ..Link::default() });
             link.bytes_left += (size - copied) as f64;
             link.needed += written;
+            match is_copying {
+                true => link.busiest = link.busiest.max(written),
+                false => link.in_sync += written,
+            }
             link.copied += if is_copying { growth(follower) } else { written };
             link.has_grown |= is_copying && growth(follower) > 0.0;
             keys.extend(is_copying.then_some(key));
@@ -210,6 +221,11 @@ fn measure(
 }
 
 impl Link {
+    /// Whether a replica with these writes per second can catch up, even though the busiest one cannot.
+    fn has_room_for(&self, written: u64) -> bool {
+        written < self.busiest as u64 && self.throttle.is_none_or(|rate| self.in_sync as u64 + written < rate)
+    }
+
     /// The time until all replicas of the link have caught up, or why they never will.
     fn remaining_ms(&self, (broker, direction, _): LinkKey, seconds: f64) -> Result<Option<i64>, String> {
         let throttle = self.throttle.map(|rate| rate as f64);
@@ -282,6 +298,12 @@ mod tests {
         );
         assert!(problem(moves(1, 2_000_000, 1_000_000, None)).contains("but reaches"));
         assert_eq!(problem(moves(1, 10_000, 0, Some(102_400))), "");
+        // An idle partition gets what the followers in the ISR leave of the throttle.
+        for (written, stuck) in [(60_000, &["t-0"][..]), (120_000, &["t-0", "t-1"])] {
+            let [before, mut now] = [0, 2_000].map(|at_ms| sample(at_ms, 2, [10_000_000, 0], Some(100_000)));
+            now.sizes.get_mut(&1).unwrap().insert(TopicPartition::new("t", 0), 10_000_000 + 2 * written);
+            assert_eq!(Vec::from_iter(Moves::between(&before, &now).problems().into_values().flatten()), stuck);
+        }
         let mut stopped = sample(0, 1, [9, 0], None);
         stopped.sizes.remove(&3);
         assert_eq!(problem(Moves::between(&stopped, &stopped)), "broker 3 is not responding");

@@ -1,24 +1,26 @@
 //! [`Drain`]: cordons a broker and moves its replicas to the others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_balance::layout::Layout;
 use ottla_balance::placement::Move;
 use ottla_balance::{hidden_topics, reassign, throttle};
-use ottla_client::admin::DescribedBroker;
+use ottla_client::admin::{ConfigResource, ConfigSource, DescribedBroker};
 use ottla_client::cluster::Lane;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 
+use crate::doctor::finding::named;
 use crate::{AdminError, moves};
 
 /// The controller learns of a cordon with the broker's next heartbeat, which Apache Kafka sends every two seconds.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// The first version of DescribeLogDirs that reports cordons.
 const CORDONS_SINCE: i16 = 5;
+const CORDONED: &str = "cordoned.log.dirs";
 
 /// The plan that leaves a broker without replicas.
 #[derive(Debug)]
@@ -51,11 +53,14 @@ impl Drain {
         let on_it = partitions_on(admin, node).await?.into_iter();
         let on_it = on_it.filter_map(|partition| Some((layout.replicas.get(&partition)?.clone(), partition)));
         let (to_move, moving): (Vec<_>, Vec<_>) = on_it.partition(|(from, _)| from.contains(&node));
+        if !is_running {
+            check_online(admin, node, to_move.iter().map(|(_, partition)| partition)).await?;
+        }
         let mut others = reassign::targets(admin, brokers, &[]).await?;
         others.retain(|target| target.id != node);
         let planned = layout.planner(others).place_all(to_move.into_iter().map(|(from, name)| (name, from)), None);
         let mut moves = planned.map_err(|why| {
-            let remedy = "add a broker, or see `ottla cluster replicate --lower`";
+            let remedy = "add, start or uncordon a broker, or see `ottla cluster replicate --lower`";
             AdminError::Invalid(format!("broker {node} cannot be drained: {why}; {remedy}"))
         })?;
         moves.extend(moving.into_iter().map(|(from, partition)| Move { partition, to: from.clone(), from }));
@@ -68,6 +73,8 @@ impl Drain {
             if !drain.needs_cordon {
                 let limit = "cordons require metadata.version 4.3-IV0";
                 drain.warnings.push(format!("new topics can get replicas on broker {node}: {limit}"));
+            } else if let Some(dirs) = cordoned_dirs(admin, node).await {
+                drain.warnings.push(format!("this replaces {CORDONED}={dirs}; set it again if you cancel"));
             }
         }
         Ok(drain)
@@ -85,6 +92,33 @@ impl Drain {
         }
         moves::check_accepted(reassign::start(admin, &new).await?, new.len())
     }
+}
+
+/// The move of a partition without a leader can neither complete nor be canceled.
+async fn check_online(
+    admin: &Admin,
+    node: i32,
+    partitions: impl Iterator<Item = &TopicPartition>,
+) -> Result<(), AdminError> {
+    let topics = admin.list_topics().await?;
+    let topics = BTreeMap::from_iter(topics.iter().map(|topic| (&topic.name, topic)));
+    let leader = |name: &TopicPartition| Some(topics.get(&name.topic)?.partition(name.partition)?.leader);
+    let offline = Vec::from_iter(partitions.filter(|name| leader(name) == Some(-1)).map(ToString::to_string));
+    if offline.is_empty() {
+        return Ok(());
+    }
+    Err(AdminError::Invalid(format!(
+        "broker {node} cannot be drained, because no running broker has all records of {}: start their brokers, \
+         elect an unclean leader, or delete the topics",
+        named(&offline)
+    )))
+}
+
+/// The log directories that an operator has cordoned dynamically, if this user may see them.
+async fn cordoned_dirs(admin: &Admin, node: i32) -> Option<String> {
+    let entries = admin.describe_configs(&ConfigResource::Broker(Some(node))).await.ok()?.into_iter();
+    let mut dynamic = entries.filter(|entry| entry.source == ConfigSource::DynamicBroker);
+    dynamic.find(|entry| entry.name == CORDONED)?.value.filter(|dirs| !dirs.is_empty())
 }
 
 async fn can_be_cordoned(admin: &Admin, node: i32) -> Result<bool, Error> {
@@ -120,20 +154,40 @@ pub async fn moving_away(admin: &Admin, node: i32) -> Result<Vec<TopicPartition>
     Ok(all.filter(|(_, found)| found.removing.contains(&node)).map(|(partition, _)| partition).collect())
 }
 
-/// Cancels these moves away from a broker, and lets it accept new replicas again.
+/// Cancels these moves away from a broker, and removes its cordon. Returns a warning if the cordon stays.
 ///
 /// # Errors
 /// If the broker is unknown, or the cluster refuses a change.
-pub async fn cancel(admin: &Admin, node: i32, partitions: &[TopicPartition]) -> Result<(), AdminError> {
+pub async fn cancel(admin: &Admin, node: i32, partitions: &[TopicPartition]) -> Result<Option<String>, AdminError> {
     let broker = admin.describe_cluster().await?.brokers.into_iter().find(|broker| broker.id == node);
-    let broker = broker.ok_or_else(|| AdminError::NotFound(format!("the cluster has no broker {node}")))?;
+    if broker.is_none() && partitions.is_empty() {
+        return Err(AdminError::NotFound(format!("the cluster has no broker {node}")));
+    }
+    let is_running = broker.is_some_and(|broker| !broker.is_fenced);
     // A removal that still runs elsewhere ends when it sees that the cordon is gone.
-    admin.uncordon(node, !broker.is_fenced).await?;
+    let warning = match is_running {
+        true => admin.uncordon(node, true).await.map(|()| None)?,
+        false => uncordon_stopped(admin, node).await?,
+    };
     moves::cancel(admin, partitions).await?;
-    if !broker.is_fenced {
+    if is_running {
         time::sleep(HEARTBEAT_INTERVAL).await;
     }
-    Ok(())
+    Ok(warning)
+}
+
+/// Returns a warning if the cluster refuses, as Apache Kafka does.
+pub(super) async fn uncordon_stopped(admin: &Admin, node: i32) -> Result<Option<String>, Error> {
+    match admin.uncordon(node, false).await {
+        Err(error) if matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::InvalidConfig)) => {
+            Ok(Some(format!(
+                "a cordon of the stopped broker {node} stays: before a broker uses this ID, run `ottla kafka-configs \
+                 --bootstrap-controller HOST:PORT --alter --entity-type brokers --entity-name {node} \
+                 --delete-config cordoned.log.dirs`"
+            )))
+        }
+        outcome => outcome.map(|()| None),
+    }
 }
 
 /// Partitions with a replica on a broker, also those whose reassignment will remove it: it may be the only one with the

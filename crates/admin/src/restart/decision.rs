@@ -114,11 +114,15 @@ pub(super) fn decide(facts: &Facts, question: Question) -> Result<Decision, Admi
     if is_active || question.is_rolling && (broker.is_some() || is_unknown) {
         decision.obstacles.extend(of_brokers(facts, Some(node)));
     }
-    if votes || voter.is_some() && (is_active || question.is_rolling) {
+    // A voter that has not caught up may only have paused, and a rolling restart of brokers may include voters.
+    let others = facts.voters.iter().filter(|(id, has_caught_up)| **has_caught_up && **id != node).count();
+    let is_needed = voter.is_some() && (votes || is_active || others * 2 <= facts.voters.len());
+    let rolls_voters = voter.is_some() || facts.voters.keys().any(|id| facts.brokers.contains_key(id));
+    if is_needed || question.is_rolling && rolls_voters {
         decision.obstacles.extend(of_voters(facts, Some(node)));
     }
     if decision.obstacles.is_empty() {
-        decision.downtime = downtime(facts, node, votes);
+        decision.downtime = downtime(facts, node, voter.is_some());
     }
     decision.may_stop = decision.obstacles.is_empty() && (question.allows_downtime || decision.downtime.is_empty());
     let has_moves = facts.partitions.values().any(|p| p.replicas.contains(&node) && !p.adding.is_empty());
@@ -129,11 +133,12 @@ pub(super) fn decide(facts: &Facts, question: Question) -> Result<Decision, Admi
 /// The faults of all brokers but `node`.
 fn of_brokers(facts: &Facts, node: Option<i32>) -> Vec<String> {
     let with_replicas: BTreeSet<i32> = facts.partitions.values().flat_map(|p| p.replicas.iter().copied()).collect();
+    let is_unused = |id| !with_replicas.contains(&id) && !facts.voters.contains_key(&id);
     let mut obstacles = Vec::from_iter(facts.doubt.clone());
     for &id in with_replicas.union(&facts.brokers.keys().copied().collect()).filter(|id| Some(**id) != node) {
         let outages = match facts.brokers.get(&id) {
             Some(Broker::Active(outages)) => outages,
-            Some(Broker::Fenced) if node.is_some() && !with_replicas.contains(&id) => continue,
+            Some(Broker::Fenced) if node.is_some() && is_unused(id) => continue,
             down => {
                 obstacles.push(match down {
                     Some(Broker::Silent(cause)) => format!("broker {id} does not respond: {cause}"),
@@ -162,7 +167,7 @@ fn of_voters(facts: &Facts, node: Option<i32>) -> Vec<String> {
     behind.map(|(id, _)| format!("voter {id} is down or has not caught up")).collect()
 }
 
-fn downtime(facts: &Facts, node: i32, votes: bool) -> Vec<String> {
+fn downtime(facts: &Facts, node: i32, is_voter: bool) -> Vec<String> {
     let offline = facts.partitions(|_, p| p.in_sync == [node]);
     let read_only = facts.partitions(|name, p| {
         // Brokers never require more than all replicas.
@@ -174,7 +179,7 @@ fn downtime(facts: &Facts, node: i32, votes: bool) -> Vec<String> {
     let mut downtime = Vec::from_iter(
         lists.map(|(names, effect)| format!("{} {effect}: {}", count(names.len(), "partition"), named(&names))),
     );
-    if votes && facts.voters.len() < 3 {
+    if is_voter && facts.voters.len() < 3 {
         downtime.push(format!("the quorum of {} would have no leader", count(facts.voters.len(), "voter")));
     }
     downtime

@@ -63,6 +63,12 @@ fn a_missing_voter_keeps_the_other_voters_running() {
     let mut facts = healthy();
     facts.voters.insert(9, false);
     assert_eq!(may_stop(&facts), [3, 4, 9]);
+    for node in [4, 7] {
+        assert!(!decide(&facts, Question { is_rolling: true, ..of(node) }).unwrap().may_stop);
+    }
+    // Voter 9 may only have paused, and the quorum needs it.
+    facts.voters.insert(2, false);
+    assert_eq!(may_stop(&facts), [3, 4]);
 }
 
 #[test]

@@ -65,7 +65,18 @@ impl Admin {
         &self,
         wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
     ) -> Result<Outcomes, Error> {
-        within_limit(wanted.len(), |part| self.send_reassignments(wanted, part)).await
+        self.reassign(wanted, true).await
+    }
+
+    /// As [`Self::alter_partition_reassignments`]. Without `may_change_factor`, a controller that knows KIP-860 refuses
+    /// to change the replication factor of a partition.
+    #[doc(hidden)]
+    pub async fn reassign(
+        &self,
+        wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+        may_change_factor: bool,
+    ) -> Result<Outcomes, Error> {
+        within_limit(wanted.len(), |part| self.send_reassignments(wanted, part, may_change_factor)).await
     }
 
     /// Starts reassignments that extend the partitions of a topic to `wanted` replicas, except where too few brokers
@@ -108,6 +119,7 @@ impl Admin {
         &self,
         wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
         part: Range<usize>,
+        may_change_factor: bool,
     ) -> Result<Outcomes, Error> {
         let mut topics: Vec<ReassignableTopic<'_>> = Vec::new();
         for (tp, replicas) in wanted.iter().take(part.end).skip(part.start) {
@@ -129,7 +141,10 @@ impl Admin {
         let request = AlterPartitionReassignmentsRequest { timeout_ms, topics, ..Default::default() };
         let response = self
             .change("reassigning partitions", || async {
-                let response = self.controller().await?.send(&request).await?;
+                let (controller, mut request) = (self.controller().await?, request.clone());
+                request.allow_replication_factor_change =
+                    may_change_factor || controller.version::<AlterPartitionReassignmentsRequest<'_>>()? == 0;
+                let response = controller.send(&request).await?;
                 check_controller(std::iter::once(response.decode()?.error_code))?;
                 Ok(response)
             })

@@ -28,7 +28,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
                 }
             };
             findings.push(finding.because(effect).remedy(
-                "renew it, or remove it if it is unused; no restart is needed after you replace the file that contains it, which is named by this property or by one with a listener prefix",
+                "renew it, or remove it if it is unused. A node reloads the file that this property names, also with a listener prefix, or logs `certificates_refused` with the cause",
                 format!("ssl.{store}.location"),
             ));
         }

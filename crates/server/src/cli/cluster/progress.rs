@@ -47,6 +47,9 @@ pub(crate) struct MovesArgs {
     /// Execute the cancellation
     #[arg(long, requires = "cancel")]
     execute: bool,
+    /// Skip the confirmation
+    #[arg(long, short = 'y', requires = "execute")]
+    yes: bool,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
@@ -54,7 +57,8 @@ pub(crate) struct MovesArgs {
 }
 
 pub(super) async fn run(args: MovesArgs) -> anyhow::Result<ExitCode> {
-    let admin = args.connect.admin().await?;
+    // The list takes two seconds by design, which the session would announce as a wait.
+    let admin = Admin::clone(&*args.connect.admin().await?);
     for topic in &args.topics {
         ottla_admin::report::view(&admin, topic).await?;
     }
@@ -62,6 +66,7 @@ pub(super) async fn run(args: MovesArgs) -> anyhow::Result<ExitCode> {
     if args.execute {
         let moving = admin.list_partition_reassignments().await?.into_keys();
         let moving = Vec::from_iter(moving.filter(|partition| is_chosen(&partition.topic)));
+        args.connect.confirm(&format!("Cancel {}?", count(moving.len(), "move")), args.yes || moving.is_empty())?;
         moves::cancel(&admin, &moving).await?;
         args.output
             .done(&json!({ "cancelled": moving.len() }), &format!("canceled {}", count(moving.len(), "move")))?;

@@ -113,7 +113,7 @@ pub(super) async fn run(args: RemoveArgs) -> anyhow::Result<ExitCode> {
     if let (Some(rate), Step::AwaitMoves) = (options.throttle, removal.next_step()) {
         ottla_admin::moves::set_throttle(&admin, rate).await?;
     }
-    let mut run = Run { node, options, has_waited: false, announced: None };
+    let mut run = Run { node, options, clears_throttle: removal.is_of_broker(), has_waited: false, announced: None };
     loop {
         match Box::pin(run.step(&admin)).await {
             Ok(Step::Done) => return Ok(ExitCode::SUCCESS),
@@ -129,6 +129,8 @@ pub(super) async fn run(args: RemoveArgs) -> anyhow::Result<ExitCode> {
 struct Run {
     node: i32,
     options: Options,
+    /// Whether it has yet to remove the throttle. A second attempt could hit that of another operator's next moves.
+    clears_throttle: bool,
     /// Whether it has waited for moves or for the node to stop.
     has_waited: bool,
     announced: Option<Step>,
@@ -144,6 +146,12 @@ impl Run {
             bail!("the removal was canceled: broker {node} is no longer cordoned");
         }
         let removal = removal.advance(admin, self.options, output::note).await?;
+        if self.clears_throttle && removal.drain.moves.is_empty() {
+            if !ottla_admin::moves::clear_throttle(admin).await? && self.options.throttle.is_some() {
+                output::note(progress::THROTTLE_REMAINS);
+            }
+            self.clears_throttle = false;
+        }
         let step = removal.next_step();
         if self.announced.replace(step) != Some(step) {
             match step {
@@ -182,8 +190,11 @@ fn is_retriable(error: &anyhow::Error) -> bool {
 
 async fn cancel(admin: &Admin, args: &RemoveArgs) -> anyhow::Result<ExitCode> {
     let (node, moving) = (args.node, removal::moving_away(admin, args.node).await?);
-    removal::cancel(admin, node, &moving).await?;
-    let sentence = format!("canceled {}, and removed the cordon of broker {node}", count(moving.len(), "move"));
+    let rest = match removal::cancel(admin, node, &moving).await? {
+        Some(warning) => format!("but {warning}"),
+        None => format!("and broker {node} is not cordoned"),
+    };
+    let sentence = format!("canceled {}, {rest}", count(moving.len(), "move"));
     args.output.done(&json!({ "node": node, "cancelled": moving.len() }), &sentence)?;
     output::note(
         "replicas that have moved return with `ottla cluster reassign`, and a vote with `ottla cluster quorum add`",
