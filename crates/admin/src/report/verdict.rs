@@ -247,8 +247,8 @@ fn trend(lag: i64, rates: Option<Rates>) -> (Verdict, Option<String>, Option<i64
 /// Whether the total lag shrinks, although no record was seen to be read in the partitions that have the backlog.
 fn only_seems_to_catch_up(topic: &TopicProgress) -> bool {
     let Backlog { partitions, rates, .. } = topic.backlog;
-    let shrinks = trend(topic.lag, topic.rates).0 == Verdict::CatchingUp;
-    shrinks && partitions > 0 && rates.is_none_or(|rates| rates.read == 0.0)
+    let is_read = topic.is_busy || topic.waiting_ms == 0 || rates.is_some_and(|rates| rates.read > 0.0);
+    partitions > 0 && !is_read && trend(topic.lag, topic.rates).0 == Verdict::CatchingUp
 }
 
 /// Whether the lag is only what accumulates between two commits.
