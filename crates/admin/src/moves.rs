@@ -109,7 +109,11 @@ async fn throttled_topics(admin: &Admin) -> Result<Option<(BTreeSet<String>, boo
 /// # Errors
 /// If a configuration cannot be described or altered.
 pub async fn remove_throttle(admin: &Admin) -> Result<(), AdminError> {
-    match Box::pin(throttled_topics(admin)).await? {
+    remove(admin, Box::pin(throttled_topics(admin)).await?).await
+}
+
+async fn remove(admin: &Admin, throttled: Option<(BTreeSet<String>, bool)>) -> Result<(), AdminError> {
+    match throttled {
         None => {}
         Some((topics, true)) => throttle::remove_replicas(admin, &topics).await?,
         Some((topics, false)) => throttle::remove(admin, &topics).await?,
@@ -124,7 +128,9 @@ pub async fn remove_throttle(admin: &Admin) -> Result<(), AdminError> {
 pub async fn clear_throttle(admin: &Admin) -> Result<bool, AdminError> {
     let is_idle = admin.list_partition_reassignments().await?.is_empty();
     if is_idle {
-        remove_throttle(admin).await?;
+        // Rates without throttled replicas may be an operator's own.
+        let throttled = Box::pin(throttled_topics(admin)).await?;
+        remove(admin, throttled.filter(|(topics, _)| !topics.is_empty())).await?;
     }
     Ok(is_idle)
 }
@@ -150,6 +156,12 @@ pub async fn cancel(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), 
     let wanted = Vec::from_iter(partitions.iter().map(|partition| (partition.clone(), None)));
     let mut refused = reassign::alter(admin, &wanted).await?;
     refused.retain(|error| error.code() != Some(ErrorCode::NoReassignmentInProgress));
+    if refused.iter().any(|error| error.code() == Some(ErrorCode::InvalidReplicaAssignment)) {
+        let (some, all) = (refused.len(), wanted.len());
+        let summary =
+            format!("{some} of {all} moves cannot be canceled until one of their previous replicas is in sync");
+        return Err(AdminError::Partial(summary, Box::new(refused.swap_remove(0).into())));
+    }
     check_accepted(refused, wanted.len())?;
     clear_throttle(admin).await.map(drop)
 }

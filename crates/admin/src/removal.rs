@@ -9,7 +9,7 @@
 
 mod drain;
 
-use ottla_balance::reassign;
+use ottla_balance::{reassign, throttle};
 use ottla_client::{Admin, ErrorCode, Uuid};
 use serde::Serialize;
 
@@ -145,6 +145,17 @@ impl Removal {
     #[must_use]
     pub fn is_of_broker(&self) -> bool {
         self.state.is_registered || self.state.replicas > 0
+    }
+
+    /// Applies a throttle to moves that have started earlier. That of new moves includes them anyway.
+    ///
+    /// # Errors
+    /// If a configuration cannot be altered.
+    pub async fn throttle_earlier_moves(&self, admin: &Admin, options: Options) -> Result<(), AdminError> {
+        if let Some(rate) = options.throttle.filter(|_| self.state.replicas > 0 && self.state.unmoved == 0) {
+            throttle::set(admin, &[], rate).await?;
+        }
+        Ok(())
     }
 
     /// The remaining steps, each as a sentence.

@@ -132,9 +132,13 @@ fn refuse_mismatches(configs: &BTreeMap<i32, Values>) -> anyhow::Result<()> {
 /// Starts the moves. Returns an error for each partition that the controller refused.
 pub async fn start(admin: &Admin, moves: &[Move]) -> Result<Vec<Error>, Error> {
     // A plan from outdated metadata can count the replicas of another reassignment. The controller then refuses it.
-    let changes_factor = moves.iter().any(|planned| planned.from.len() != planned.to.len());
-    let wanted: Vec<_> = moves.iter().map(|planned| (planned.partition.clone(), Some(planned.to.clone()))).collect();
-    send(admin, &wanted, changes_factor).await
+    let mut refused = Vec::new();
+    for changes_factor in [false, true] {
+        let some = moves.iter().filter(|planned| (planned.from.len() != planned.to.len()) == changes_factor);
+        let wanted = Vec::from_iter(some.map(|planned| (planned.partition.clone(), Some(planned.to.clone()))));
+        refused.extend(send(admin, &wanted, changes_factor).await?);
+    }
+    Ok(refused)
 }
 
 /// Starts reassignments, or cancels those without replicas. Returns an error for each refused partition.

@@ -96,7 +96,7 @@ fn the_replicas_of_an_unregistered_broker_are_found_and_moved() {
         eventually("it is unregistered", async || admin.unregister_broker(3).await.is_ok()).await;
         eventually("it is named", async || run("doctor", &broker).stdout.contains("cluster remove 3 --execute")).await;
         let refused = run("cluster remove 3 --execute", &broker).stderr;
-        assert!(refused.contains("no running broker has all records of solo-0"), "{refused}");
+        assert!(refused.contains("no online replica has all records of solo-0"), "{refused}");
         assert_eq!((moving(&admin).await, run("topic delete solo --yes", &broker).code), (0, Some(0)));
         eventually("it is removed", async || run("cluster remove 3 --execute", &broker).code == Some(0)).await;
         assert_eq!(cluster.replicas("t").await, [[1, 2]]);
@@ -145,6 +145,8 @@ fn a_move_that_is_slower_than_the_writes_says_so_and_is_no_under_replication() {
         let refused = reassign::start(&admin, &stale).await.unwrap();
         assert_eq!(refused[0].code(), Some(ErrorCode::InvalidReplicationFactor));
         assert_eq!(run("topic delete t --yes", &broker).code, Some(0));
+        assert_eq!(run("cluster moves --wait", &broker).code, Some(0));
+        assert!(is_throttled(&admin).await, "rates without topics are removed only on request");
         assert_eq!(run("cluster moves --no-throttle", &broker).code, Some(0));
         eventually("the rates are removed", async || !is_throttled(&admin).await).await;
     });

@@ -132,15 +132,18 @@ async fn remove(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault>
     let (admin, options) = (scope.admin()?, Options { throttle: arguments.number("throttle"), ..Options::default() });
     let permit = options.throttle.map(|_| throttle_permit()).transpose()?;
     let (removal, taken) = (Removal::begin(&admin, node(&arguments), options).await?, Mutex::new(Vec::new()));
-    if let (Some(rate), Step::AwaitMoves) = (options.throttle, removal.next_step()) {
-        moves::set_throttle(&admin, rate).await?;
-    }
+    removal.throttle_earlier_moves(&admin, options).await?;
+    let is_of_broker = removal.is_of_broker();
     let advanced = removal.advance(&admin, options, |step| taken.lock().push(step.to_owned())).await;
     if let Some(permit) = permit {
-        clear_throttle_later(admin, permit);
+        clear_throttle_later(admin.clone(), permit);
     }
     let removal = advanced?;
     let step = removal.next_step();
+    // The process that has set the throttle may have ended.
+    if step == Step::Done && is_of_broker {
+        moves::clear_throttle(&admin).await?;
+    }
     Ok(
         json!({ "node": removal.node, "taken": taken.into_inner(), "step": step, "next": removal.describe(step), "executed": true }),
     )

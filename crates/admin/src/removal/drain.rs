@@ -53,9 +53,7 @@ impl Drain {
         let on_it = partitions_on(admin, node).await?.into_iter();
         let on_it = on_it.filter_map(|partition| Some((layout.replicas.get(&partition)?.clone(), partition)));
         let (to_move, moving): (Vec<_>, Vec<_>) = on_it.partition(|(from, _)| from.contains(&node));
-        if !is_running {
-            check_online(admin, node, to_move.iter().map(|(_, partition)| partition)).await?;
-        }
+        check_online(admin, node, to_move.iter().chain(&moving).map(|(_, partition)| partition)).await?;
         let mut others = reassign::targets(admin, brokers, &[]).await?;
         others.retain(|target| target.id != node);
         let planned = layout.planner(others).place_all(to_move.into_iter().map(|(from, name)| (name, from)), None);
@@ -108,7 +106,7 @@ async fn check_online(
         return Ok(());
     }
     Err(AdminError::Invalid(format!(
-        "broker {node} cannot be drained, because no running broker has all records of {}: start their brokers, \
+        "broker {node} cannot be drained, because no online replica has all records of {}: restore one, \
          elect an unclean leader, or delete the topics",
         named(&offline)
     )))

@@ -110,9 +110,7 @@ pub(super) async fn run(args: RemoveArgs) -> anyhow::Result<ExitCode> {
     }
     args.connect.confirm(&format!("Remove node {node} from the cluster?"), args.moving.is_confirmed())?;
     output::note("if this command is interrupted, run it again to resume, or with --cancel");
-    if let (Some(rate), Step::AwaitMoves) = (options.throttle, removal.next_step()) {
-        ottla_admin::moves::set_throttle(&admin, rate).await?;
-    }
+    removal.throttle_earlier_moves(&admin, options).await?;
     let mut run = Run { node, options, clears_throttle: removal.is_of_broker(), has_waited: false, announced: None };
     loop {
         match Box::pin(run.step(&admin)).await {
