@@ -32,6 +32,7 @@ const fn script(name: &'static str, program: &'static [&'static str], binary: Bi
 }
 
 const SCRIPTS: &[Script] = &[
+    script("commands", &["bench/commands.py"], Binary::FirstArgument),
     Script { needs_kafka: true, ..script("connect", &["bench/connect.py"], Binary::Flag) },
     script("delayed", &["bench/delayed.py"], Binary::Flag),
     script("event-time", &["bench/event_time.py"], Binary::FirstArgument),

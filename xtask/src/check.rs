@@ -10,6 +10,7 @@ use crate::tidy;
 
 /// The Python files that have type annotations. Add every new file.
 const TYPED_PYTHON: &[&str] = &[
+    "bench/commands.py",
     "bench/connect.py",
     "bench/connect_bench",
     "bench/delayed.py",
