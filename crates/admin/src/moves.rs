@@ -65,40 +65,46 @@ pub async fn sample(admin: &Admin) -> Result<Sample, Error> {
 }
 
 async fn throttles(admin: &Admin, brokers: &[i32], topics: &[String]) -> Result<Throttles, Error> {
+    let Some(rates) = rates(admin, brokers).await else { return Ok(Throttles::default()) };
+    Ok(Throttles { rates, replicas: throttled_replicas(admin, topics).await? })
+}
+
+/// The rates of leaders and followers on the brokers that respond; `None` if no broker has one.
+async fn rates(admin: &Admin, brokers: &[i32]) -> Option<BTreeMap<i32, [Option<u64>; 2]>> {
     let resources: BTreeMap<i32, _> = brokers.iter().map(|id| (*id, ConfigResource::Broker(Some(*id)))).collect();
     let (entries, _) = ask_each(admin, brokers, |id| admin.describe_configs(&resources[&id])).await;
-    let mut throttles = Throttles::default();
+    let mut rates = BTreeMap::new();
     for (id, entries) in entries {
         let rate = |name| entries.iter().find(|entry| entry.name == name)?.value.as_deref()?.parse().ok();
-        throttles.rates.insert(id, RATES.map(|name| rate(name).filter(|rate| *rate < i64::MAX.cast_unsigned())));
+        rates.insert(id, RATES.map(|name| rate(name).filter(|rate| *rate < i64::MAX.cast_unsigned())));
     }
-    if throttles.rates.values().flatten().any(Option::is_some) {
-        let names = Vec::from_iter(topics.iter().map(String::as_str));
-        for (topic, properties) in configs::of_topics(admin, &names, &[LEADERS, FOLLOWERS]).await? {
-            let replicas = |name| {
-                let list = properties.iter().find(|property| property.name == name).and_then(|p| p.value.as_deref());
-                list.unwrap_or_default()
-                    .split(',')
-                    .map(str::trim)
-                    .filter(|r| !r.is_empty())
-                    .map(str::to_owned)
-                    .collect()
-            };
-            throttles.replicas.insert(topic, [LEADERS, FOLLOWERS].map(replicas));
-        }
+    rates.values().flatten().any(Option::is_some).then_some(rates)
+}
+
+/// The replicas of each topic that are throttled as leaders and as followers.
+async fn throttled_replicas(
+    admin: &Admin,
+    topics: &[String],
+) -> Result<BTreeMap<String, [BTreeSet<String>; 2]>, Error> {
+    let (names, mut throttled) = (Vec::from_iter(topics.iter().map(String::as_str)), BTreeMap::new());
+    for (topic, properties) in configs::of_topics(admin, &names, &[LEADERS, FOLLOWERS]).await? {
+        let replicas = |name| {
+            let list = properties.iter().find(|property| property.name == name).and_then(|p| p.value.as_deref());
+            list.unwrap_or_default().split(',').map(str::trim).filter(|r| !r.is_empty()).map(str::to_owned).collect()
+        };
+        throttled.insert(topic, [LEADERS, FOLLOWERS].map(replicas));
     }
-    Ok(throttles)
+    Ok(throttled)
 }
 
 /// The topics in which a throttle names single replicas, as that of a reassignment does, and whether another throttle
 /// applies to all replicas of a topic. `None` if no broker has a rate.
 async fn throttled_topics(admin: &Admin) -> Result<Option<(BTreeSet<String>, bool)>, Error> {
-    let running = brokers(admin).await?;
-    if throttles(admin, &running, &[]).await?.rates.values().flatten().all(Option::is_none) {
+    if rates(admin, &brokers(admin).await?).await.is_none() {
         return Ok(None);
     }
     let topics = Vec::from_iter(admin.list_topics().await?.iter().map(|topic| topic.name.to_string()));
-    let mut replicas = throttles(admin, &running, &topics).await?.replicas;
+    let mut replicas = throttled_replicas(admin, &topics).await?;
     replicas.retain(|_, lists| lists.iter().any(|list| !list.is_empty()));
     let permanent = replicas.extract_if(.., |_, lists| lists.iter().any(|list| list.contains("*"))).count();
     Ok(Some((replicas.into_keys().collect(), permanent > 0)))
@@ -138,7 +144,7 @@ pub async fn clear_throttle(admin: &Admin) -> Result<bool, AdminError> {
 /// Limits the reassignments in progress to `rate` bytes per second and broker. It starts no other.
 ///
 /// # Errors
-/// If there are none, or a configuration cannot be altered.
+/// If no reassignment is in progress, or a configuration cannot be altered.
 pub async fn set_throttle(admin: &Admin, rate: i64) -> Result<(), AdminError> {
     if admin.list_partition_reassignments().await?.is_empty() {
         return Err(AdminError::Invalid("no reassignment is in progress, so nothing was throttled".to_owned()));

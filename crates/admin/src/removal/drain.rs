@@ -50,10 +50,12 @@ impl Drain {
                 "broker {node} may have replicas of {hidden}: run the command with Describe on all topics"
             )));
         }
-        let on_it = partitions_on(admin, node).await?.into_iter();
-        let on_it = on_it.filter_map(|partition| Some((layout.replicas.get(&partition)?.clone(), partition)));
+        let mut leaders = leaders_on(admin, node).await?;
+        leaders.retain(|partition, _| layout.replicas.contains_key(partition));
+        check_online(node, &leaders)?;
+        let on_it =
+            leaders.into_keys().filter_map(|partition| Some((layout.replicas.get(&partition)?.clone(), partition)));
         let (to_move, moving): (Vec<_>, Vec<_>) = on_it.partition(|(from, _)| from.contains(&node));
-        check_online(admin, node, to_move.iter().chain(&moving).map(|(_, partition)| partition)).await?;
         let mut others = reassign::targets(admin, brokers, &[]).await?;
         others.retain(|target| target.id != node);
         let planned = layout.planner(others).place_all(to_move.into_iter().map(|(from, name)| (name, from)), None);
@@ -93,15 +95,8 @@ impl Drain {
 }
 
 /// The move of a partition without a leader can neither complete nor be canceled.
-async fn check_online(
-    admin: &Admin,
-    node: i32,
-    partitions: impl Iterator<Item = &TopicPartition>,
-) -> Result<(), AdminError> {
-    let topics = admin.list_topics().await?;
-    let topics = BTreeMap::from_iter(topics.iter().map(|topic| (&topic.name, topic)));
-    let leader = |name: &TopicPartition| Some(topics.get(&name.topic)?.partition(name.partition)?.leader);
-    let offline = Vec::from_iter(partitions.filter(|name| leader(name) == Some(-1)).map(ToString::to_string));
+fn check_online(node: i32, leaders: &BTreeMap<TopicPartition, i32>) -> Result<(), AdminError> {
+    let offline = Vec::from_iter(leaders.iter().filter(|(_, leader)| **leader == -1).map(|(name, _)| name.to_string()));
     if offline.is_empty() {
         return Ok(());
     }
@@ -194,8 +189,13 @@ pub(super) async fn uncordon_stopped(admin: &Admin, node: i32) -> Result<Option<
 /// # Errors
 /// If the topics cannot be listed.
 pub async fn partitions_on(admin: &Admin, node: i32) -> Result<BTreeSet<TopicPartition>, Error> {
+    Ok(leaders_on(admin, node).await?.into_keys().collect())
+}
+
+/// The partitions of [`partitions_on`], each with its leader.
+async fn leaders_on(admin: &Admin, node: i32) -> Result<BTreeMap<TopicPartition, i32>, Error> {
     let topics = admin.list_topics().await?;
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
     let on_it = partitions.filter(|(_, p)| p.replicas.contains(&node));
-    Ok(on_it.map(|(topic, p)| TopicPartition { topic: Arc::clone(&topic.name), partition: p.partition }).collect())
+    Ok(on_it.map(|(topic, p)| (TopicPartition::new(Arc::clone(&topic.name), p.partition), p.leader)).collect())
 }

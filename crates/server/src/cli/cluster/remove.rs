@@ -165,7 +165,7 @@ impl Run {
             let awaited = BTreeSet::from_iter(removal.drain.moves.into_iter().map(|planned| planned.partition));
             progress::wait(admin, |partition| awaited.contains(partition)).await?;
             time::sleep(POLL).await;
-            // Starting them again would undo the decision of whoever canceled them.
+            // A move that an operator has canceled must not be started again.
             let brokers = admin.describe_cluster().await?.brokers;
             let kept = Drain::plan(admin, &brokers, node).await?;
             let kept = kept.new_moves().filter(|planned| awaited.contains(&planned.partition)).count();
